@@ -5,28 +5,35 @@ from __future__ import annotations
 import re
 import textwrap
 import time
-from collections.abc import Sequence
 from traceback import walk_tb
 
 from robot.api import SkipExecution
 from robot.errors import ExecutionStatus  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_cluster import OperationResult
+from sage_cluster.errors import SageError
 from sage_lab import LabError, UnknownNodeError
 from sage_lab.faults import FaultNotEffectiveError
 from sage_lab.state import is_lab_complete
-from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
+from sage_results.recording.verdict import (
+    DeadlineError,
+    InconclusiveError,
+    InfraError,
+    WrongResultError,
+)
 from SageLibrary.context import Context
+from SageLibrary.managers.by_command import ManagersError
 from SageLibrary.observers.host_stall import StallMonitor
-from SageLibrary.work.checks import Violation
+from SageLibrary.work.judge import WorkloadEvaluation
 
 TIMEOUT_MESSAGE_PATTERN = re.compile(
-    r"within \d|in time|timed out|timeout|took \d|detected after \d|stalled for \d|s at most|"
-    r"(?<!\d and )no answer|did not answer|does not answer|no heartbeat|had not ended|after retrying for \d",
+    r"within \d|in time|timed out|(?<![.\w-])timeout(?![_=:])|(?<!\d and )no answer|did not answer|does not answer|"
+    r"no heartbeat",
     re.IGNORECASE,
 )
-"""Matches the timeout messages of keywords, cluster managers and Ray.
+"""Matches the timeout messages of cluster managers and Ray, but not the name of a setting.
 
-The text has to be matched because a keyword receives an operation's error as a string, without its type.
+Managers report a node's error only as text, and those that run external commands have nothing else.
 """
 MIN_STARVED_FRACTION_OF_STEP = 0.4
 """The minimum fraction of a step's duration that CPU starvation must cover to explain its timeout."""
@@ -49,13 +56,16 @@ def classify_error(error: Exception) -> Exception:
     return error
 
 
-def is_timeout_error(error: Exception) -> bool:
-    """Return whether an error's message describes a timeout.
+def make_operation_error(message: str, result: OperationResult) -> AssertionError:
+    """Return an error with ``message`` for a failed operation: a DeadlineError if the managers report a timeout."""
+    return (DeadlineError if TIMEOUT_MESSAGE_PATTERN.search(result.message) else AssertionError)(message)
 
-    Errors that are already classified, such as InfraError or ApplicationError, never count as timeouts.
-    """
-    is_already_classified = isinstance(error, WrongResultError | ApplicationError | InconclusiveError | InfraError)
-    return not is_already_classified and bool(TIMEOUT_MESSAGE_PATTERN.search(str(error)))
+
+def is_timeout_error(error: Exception) -> bool:
+    """Return whether an error reports a missed time limit."""
+    return isinstance(error, DeadlineError | TimeoutError) or (
+        isinstance(error, SageError | ManagersError) and bool(TIMEOUT_MESSAGE_PATTERN.search(str(error)))
+    )
 
 
 def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_seconds: float) -> Exception:
@@ -70,12 +80,20 @@ def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_
     return _make_starvation_error(error, starved_seconds, elapsed_seconds)
 
 
-def reclassify_starved_workload(error: Exception, violations: Sequence[Violation], monitor: StallMonitor) -> Exception:
+def reclassify_starved_workload(error: Exception, evaluation: WorkloadEvaluation, monitor: StallMonitor) -> Exception:
     """Convert a workload's ``error`` to InfraError if the workload failed only because the lab got too little CPU.
 
-    ``violations`` lists the workload's failed checks. The error is converted only if every violation is a stall that
-    would have stayed within its time limit without the CPU starvation. Otherwise, ``error`` is returned unchanged.
+    The error is converted only if every violation is a stall that would have stayed within its time limit without the
+    CPU starvation. If a service's stall is too long even without it, WrongResultError is returned, which nothing
+    excuses later. Otherwise, ``error`` is returned unchanged.
     """
+    violations = evaluation.violations
+    if evaluation.history.http_workload_names and any(
+        monitor.subtract_lost_time(stall.start_time, stall.seconds) > stall.limit_seconds
+        for violation in violations
+        if (stall := violation.stall)
+    ):
+        return WrongResultError(str(error))
     classified_error = error
     for violation in violations:
         if (stall := violation.stall) is None:

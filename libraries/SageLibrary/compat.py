@@ -21,6 +21,7 @@ from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners import recorder
 from SageLibrary.observers import timeline
 from SageLibrary.observers.evidence import EventLogPaths
+from SageLibrary.tags import CHECK_TAG
 
 __all__ = ["Figures", "FormerKeywords", "Recorder", "Recording", "Timeline", "collect", "draw", "measure"]
 
@@ -54,7 +55,7 @@ class FormerKeywords(Component):
         """*DEPRECATED* Use `Heal Every Fault` after the fault ``port taken``."""
         self.shell_on(node, f"kill {pid}")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def the_lab_should_have_workers(self, number: int) -> None:
         """*DEPRECATED* Use `Skip Unless The Lab Has Enough Workers`."""
         ScalingKeywords(self.context).skip_unless_the_lab_has_enough_workers(number)

@@ -53,6 +53,7 @@ from SageLibrary.keywords.supervisor import SupervisorKeywords
 from SageLibrary.keywords.track_record import KnownRayBugKeywords
 from SageLibrary.keywords.work import WorkloadKeywords
 from SageLibrary.listeners.cleanup import CleanupListener
+from SageLibrary.listeners.dry_run_declarations import DeclarationListener
 from SageLibrary.listeners.dry_run_places import ErrorLocationListener
 from SageLibrary.listeners.evidence import EvidenceListener
 from SageLibrary.listeners.lab_reminder import LabRemovalReminder
@@ -110,13 +111,15 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         redirect_warnings_to_log()
         cache_converters()
         self.context = context = Context()
+        self._declarations = DeclarationListener()
         self.ROBOT_LIBRARY_LISTENER = [
+            self._declarations,
             TimeoutScalingListener(context),
             VerdictListener(context),
             LabRemovalReminder(context),
             EvidenceListener(context),
             ProgressFileListener(context),
-            ErrorLocationListener(),
+            ErrorLocationListener(self._declarations.mark_incomplete),
             RestoreParamikoListener(),
             PauseListener(context),
             CleanupListener(context),
@@ -163,7 +166,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         """
         start_time, previous_result = time.monotonic(), self.context.last_result
         try:
-            self.check_keyword(name, args, kwargs or {})
+            check_arguments(self._keywords_by_normalised_name[normalise_name(name)], args, kwargs or {})
             if self.context.has_lab:
                 need_nodes(self.context.lab, [*self.context.expected_nodes, SPARE], [*args, *(kwargs or {}).values()])
             return super().run_keyword(name, args, kwargs)
@@ -180,8 +183,9 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
                 self._operation_start_time = start_time
 
     def check_keyword(self, name: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-        """Validate a keyword's arguments without running the keyword. Raises ValueError if any is invalid."""
-        check_arguments(self._keywords_by_normalised_name[normalise_name(name)], args, kwargs)
+        """Validate a keyword's arguments in a dry run, also against earlier steps. Raises ValueError."""
+        method = self._keywords_by_normalised_name[normalise_name(name)]
+        self._declarations.check_step(*check_arguments(method, args, kwargs))
 
     def _reclassify_if_lab_failed(self, error: Exception, keyword_start_time: float) -> Exception:
         """Return an InfraError if the lab was removed or starved of CPU during a keyword. Otherwise, return ``error``.

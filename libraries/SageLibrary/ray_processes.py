@@ -14,7 +14,7 @@ _RAY_INTERNAL_PROCESS_NAMES = """
     _StatsActor _StatsSummaryActor _UsageCollectionActor _AutoscalingCoordinatorActor AutoscalingRequester
     ActorLocationTracker DatasetManager SplitCoordinator TrainController TrainStateActor SynchronizationActor
     PlacementGroupCleaner PreemptionWatcher TunerInternal ShuffleFileServer PushSplitCoordinator
-    NodeMonitor
+    NodeMonitor FooterReader
 """
 """Ray's agents, and the actors that its libraries start for their own bookkeeping."""
 NON_APPLICATION_TITLE_PATTERN = rf"IDLE|(SPILL|RESTORE|DELETE)_|({'|'.join(_RAY_INTERNAL_PROCESS_NAMES.split())})\b"
@@ -69,6 +69,12 @@ def has_run_task_or_actor(node: Machine, ray_directory: str) -> bool:
 def list_replica_deployment_names(node: Machine) -> list[str]:
     """Return the deployment name of each Ray Serve replica on a node."""
     return [match[1] for match in map(_REPLICA_TITLE_PATTERN.match, list_ray_worker_titles(node)) if match]
+
+
+def kill_replicas(node: Machine) -> None:
+    """Kill the processes of all Ray Serve replicas on a node."""
+    if pids := [pid for pid, title in find_application_processes(node).items() if _REPLICA_TITLE_PATTERN.match(title)]:
+        node.run(["kill", "-KILL", *pids])
 
 
 def read_raylet_option(node: Machine, name: str) -> str:

@@ -15,6 +15,8 @@ OPERATION_TAG = "operation"
 
 The operation's result is automatically compared with the actual state of the nodes.
 """
+CHECK_TAG = "check"
+"""Marks a keyword that checks something, and leaves the nodes as it found them or as its own operation reports."""
 _FAULT_TAG_PREFIX = "fault: "
 
 

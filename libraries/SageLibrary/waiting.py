@@ -13,6 +13,7 @@ from datetime import timedelta
 from robot.api import logger
 
 from sage_cli.waiting import Deadline, Value, poll
+from sage_results.recording.verdict import DeadlineError
 
 POLL_SECONDS = 0.2
 _slowdown_factor = 1.0
@@ -73,7 +74,7 @@ def wait_until(
         f"'{format_for_message(observed_value)}' from {change_time:.1f} s on"
         for change_time, observed_value in value_changes
     )
-    raise AssertionError(
+    raise DeadlineError(
         f"{description} was '{format_for_message(last_value)}', "
         f"should be '{expected_text}' within {timeout_seconds:g} s; seen: "
         f"{value_history_text}"

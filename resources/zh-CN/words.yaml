@@ -208,6 +208,7 @@ promises:
   replicas return within: 副本恢复不超过
   lose no write: 写入不丢失
   duplicate no write: 写入不重复
+  show no duplicate: 未见重复写入
   same output: 输出相同
   finish within: 用时不超过
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from enum import Enum, auto
 
 KEEPALIVE_ENV_VAR = "RAY_grpc_client_keepalive_time_ms"
@@ -14,7 +15,8 @@ UNRETRIED_EXCEPTION_ADVICE = (
     "a call raised an exception and was not repeated: retry it in the job, or give it retry_exceptions"
 )
 LOST_ACTOR_ADVICE = (
-    "an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed twice"
+    "an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed twice; "
+    "a restart loses its state, unless its constructor restores it"
 )
 SETUP_ADVICE_BY_PATTERN = {
     "ModuleNotFoundError": "a module is missing: name its directory in working_dir=, or its package in requirements=",
@@ -80,6 +82,12 @@ class RunConditions(Enum):
     """A node lost power, and Ray's default gRPC keepalive interval makes Ray slow to notice."""
 
 
+def describe_lost_actors(class_names: Iterable[str]) -> str:
+    """Return the advice for actors of these classes that have died."""
+    names = ", ".join(sorted(set(class_names)))
+    return LOST_ACTOR_ADVICE.replace("an actor", f"actor {names}", 1) if names else LOST_ACTOR_ADVICE
+
+
 def get_hang_advice(output: str, conditions: RunConditions = RunConditions.SLOW_FAILOVER) -> list[str]:
     """Return troubleshooting advice for a job that did not finish in time."""
     advice = POWER_CUT_ADVICE if conditions is RunConditions.SLOW_FAILOVER else HANG_ADVICE
@@ -105,5 +113,6 @@ def get_error_advice(output: str, conditions: RunConditions = RunConditions.FAUL
             for error_pattern, text in advice_by_pattern.items()
             if text not in irrelevant_advice and re.search(error_pattern, output)
         ]:
-            return advice
+            dead_actors = re.findall(r"\bclass_name: (\w+)", output)
+            return [describe_lost_actors(dead_actors) if text == LOST_ACTOR_ADVICE else text for text in advice]
     return []

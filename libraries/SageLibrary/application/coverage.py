@@ -99,12 +99,6 @@ class FaultCoverage:
             sorted(non_task_targets, key=lambda component: (self._peak_instance_counts[component], component)) + tasks
         )
 
-    @property
-    def has_task_attempts_left(self) -> bool:
-        """Whether the current scenario may inject another fault to try to hit a task."""
-        attempts = sum(count for component, count in self.attempt_counts.items() if component.kind == TASK_KIND)
-        return attempts < MAX_FAULT_ATTEMPTS_PER_COMPONENT
-
     def take_next_target(self) -> Component | None:
         """Return the next component to target with a fault, and increment its attempt count.
 

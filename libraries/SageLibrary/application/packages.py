@@ -27,6 +27,7 @@ from SageLibrary.application.spec.versions import (
     read_declared_requirements,
     unpin_ray_version,
 )
+from SageLibrary.blame import make_operation_error
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import CLUSTER_LOCK_TIMEOUT_SECONDS
 from SageLibrary.waiting import scale_seconds
@@ -201,4 +202,4 @@ def _deploy_packages_and_restart_cluster(context: Context) -> None:
     if result.success and context.cluster.status_cluster().head_running:
         result = context.cluster.restart_cluster(wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS))
     if not result.success:
-        raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
+        raise make_operation_error(f"'{result.operation}' failed:\n{result.message}", result)

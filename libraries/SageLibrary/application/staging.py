@@ -33,6 +33,7 @@ from SageLibrary.steps.dependencies import get_dependency_environ, restore_depen
 from SageLibrary.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
 from SageLibrary.steps.health import await_all_reported_running
 from SageLibrary.steps.operations import ensure_cluster_running
+from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import Driver
 
 NODE_SCRIPTS_DIRECTORY = Path(SageLibrary.application.__file__).parent / "on_node"
@@ -63,6 +64,15 @@ def start_gcs_monitor(context: Context, *, include_existing_jobs: bool = False) 
     )
 
 
+def kill_named_actors(context: Context, actors: Sequence[Sequence[str]]) -> None:
+    """Kill the actors with these pairs of namespace and name. Raises InfraError if that fails."""
+    script = NODE_SCRIPTS_DIRECTORY / "kill_actors.py"
+    argv = [script.name, json.dumps(actors)]
+    driver = Driver(context.lab, get_driver_python_path(context), [script], argv, _get_cluster_environ(context))
+    if (result := driver.stop_and_wait(scale_seconds(COPY_TIMEOUT_SECONDS))).status != 0:
+        raise InfraError(f"the detached actors of the job's last run cannot be killed: {result.errors.strip()[-500:]}")
+
+
 def _get_cluster_environ(context: Context) -> dict[str, str]:
     head_environ = context.cluster.config.load().head.env
     return {**head_environ, "RAY_ADDRESS": get_gcs_address(context), **get_driver_environ(context)}
@@ -90,14 +100,17 @@ class StagedApplication:
     def __init__(self, context: Context, sources: ApplicationSources, *, needs_shared_directory: bool) -> None:
         """Install the application on the nodes.
 
-        Raises ApplicationError if its requirements cannot be installed. Raises SkipExecution if it needs a shared
-        directory and the nodes have none.
+        Raises ApplicationError if its requirements cannot be installed. Raises InconclusiveError if its files
+        cannot be uploaded, and SkipExecution if it needs a shared directory and the nodes have none.
         """
         self._context = context
         directory_name = f"sage-application-{secrets.token_hex(4)}"
         self._staging_directory = f"/var/tmp/{directory_name}"
         self._shared_directory = f"{os.environ.get(LAB_SHARED_DIR_ENV_VAR) or SHARED_DIRECTORY}/{directory_name}"
-        archive = create_archive(sources.path, context.cluster.config)
+        try:
+            archive = create_archive(sources.path, context.cluster.config)
+        except ValueError as error:
+            raise InconclusiveError(f"the application never ran, because it cannot be uploaded: {error}") from error
         self._archive_path = f"{self._staging_directory}/{archive.name}"
         log_omitted_files(archive)
         context.allow_disk_growth()
@@ -162,13 +175,18 @@ class StagedApplication:
             )
 
     def start_command_on_head(
-        self, command: str, extra_python_files: Sequence[Path] = (), command_environ: Mapping[str, str] | None = None
+        self,
+        command: str,
+        extra_python_files: Sequence[Path] = (),
+        command_environ: Mapping[str, str] | None = None,
+        result_patterns: Sequence[str] = (),
     ) -> Driver:
         """Start a shell command on the head, in a fresh copy of the application's working directory.
 
         The shared directory ($SHARED_DIR) is emptied first. ``extra_python_files`` are extra Python files that the
         command can run with ``python -m``. ``command_environ`` are environment variables for the command itself; its
-        Ray tasks and actors do not inherit them.
+        Ray tasks and actors do not inherit them. Files that match ``result_patterns`` before the command starts count
+        as its results only if it writes them again.
         """
         context = self._context
         context.application_logs = log_offsets = LogOffsets()
@@ -182,6 +200,7 @@ class StagedApplication:
         launcher_settings = {
             "command": command,
             "archive": self._archive_path,
+            "results": list(result_patterns),
             "environment": self.environment,
             "ray_directory": context.ray_directory("head"),
             "shared": self._shared_directory if self.has_shared_directory else "",

@@ -30,15 +30,18 @@ def with_argument_check(check: ArgumentCheck) -> Callable[[MethodT], MethodT]:
     return attach_check
 
 
-def check_arguments(method: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
+def check_arguments(
+    method: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]
+) -> tuple[Mapping[str, Any], object]:
     """Validate a Robot keyword's arguments, if the keyword is decorated with `with_argument_check`.
 
-    Raises ValueError if the arguments are invalid.
+    Return the arguments by name, and the check's result. Raises ValueError if the arguments are invalid.
     """
-    if check := getattr(method, "argument_check", None):
-        bound_arguments = inspect.signature(method).bind(*args, **kwargs)
-        bound_arguments.apply_defaults()
-        check(bound_arguments.arguments)
+    if not (check := getattr(method, "argument_check", None)):
+        return {}, None
+    bound_arguments = inspect.signature(method).bind(*args, **kwargs)
+    bound_arguments.apply_defaults()
+    return bound_arguments.arguments, check(bound_arguments.arguments)
 
 
 def check_fault_arguments(arguments: Mapping[str, Any]) -> None:

@@ -115,7 +115,7 @@ def parse_workload(text: str) -> Workload:
 
 def parse_promise(text: str) -> Promise:
     """对工作的要求：保持正确、什么也不丢、按文档失败、最多停顿 10 秒、至少回答 99.9 %、p99不超过 500 毫秒、
-    副本恢复不超过 60 秒、写入不丢失、写入不重复。
+    副本恢复不超过 60 秒、写入不丢失、写入不重复、未见重复写入。
     """
     translations = load_translations().promises
     at_most_in_chinese = translations[MAX_LATENCY_PHRASE].removeprefix("p99")

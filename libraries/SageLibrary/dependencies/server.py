@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -58,14 +59,26 @@ class DependencyServer:
         if problem := self._try_start():
             advice = "its command has to listen on $HOST and $PORT; a slow start needs a longer timeout="
             raise ApplicationError(append_advice(f"{self} did not start: {problem}", advice))
-        if dependency.init_file:
-            result = self._run_shell(
-                dependency.client_command, stdin=dependency.init_file.read_text(encoding="utf-8-sig") + "\n"
-            )
-            if result.returncode:
-                raise ApplicationError(
-                    f"{self} rejected {dependency.init_file}: {(result.stderr or result.stdout).strip()}"
-                )
+        self._run_init_file()
+
+    def save_state(self) -> str:
+        """Copy the server's files, and return the name of the copy. Raises InfraError if that fails."""
+        name = secrets.token_hex(4)
+        self._run_file_operation('mkdir -p "$0.saved"; cp -a . "$0.saved/$1"', name)
+        return name
+
+    def restore_state(self, name: str) -> None:
+        """Restart the server with the files that `save_state` has copied.
+
+        A server without files keeps its data in memory, and so gets its ``init`` file again. Raises InfraError if the
+        server does not start.
+        """
+        self._kill()
+        files = self._run_file_operation('cd ..; rm -rf "$0"; cp -a "$0.saved/$1" "$0"; sync -f "$0"; ls -A "$0"', name)
+        if problem := self._try_start():
+            raise InfraError(f"{self} did not start with the data that it had before the job: {problem}")
+        if set(files.split()) <= {"server.log"}:
+            self._run_init_file()
 
     def restart_if_stopped(self) -> None:
         """Restart the server if a fault has stopped it, keeping its data.
@@ -81,7 +94,7 @@ class DependencyServer:
         """Kill the server and delete its data."""
         with suppress(NodeStateError):
             self._kill()
-            self.node.run(["rm", "-rf", "--", self._directory], user="sage")
+            self.node.run(["rm", "-rf", "--", self._directory, f"{self._directory}.saved"], user="sage")
 
     def read_connection_byte_counts(self) -> ByteCountsByClient:
         """Return the number of bytes transferred over each client connection to this server.
@@ -101,6 +114,17 @@ class DependencyServer:
         with ThreadPoolExecutor() as pool:
             output = "".join(pool.map(list_sockets, self._lab.nodes))
         return parse_connection_byte_counts(output, f"{self.node.cluster_address}:{port}", clients)
+
+    def _run_init_file(self) -> None:
+        if init_file := self.dependency.init_file:
+            commands = init_file.read_text(encoding="utf-8-sig") + "\n"
+            if (result := self._run_shell(self.dependency.client_command, stdin=commands)).returncode:
+                raise ApplicationError(f"{self} rejected {init_file}: {(result.stderr or result.stdout).strip()}")
+
+    def _run_file_operation(self, script: str, name: str) -> str:
+        if (result := self._run_shell(script, name)).returncode:
+            raise InfraError(f"the data of {self} cannot be copied: {result.stderr.strip()}")
+        return result.stdout
 
     def _try_start(self) -> str:
         """Start the server and wait until it is ready. Return an error message, or an empty string on success."""

@@ -19,11 +19,12 @@ from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.arguments.target import Target
-from SageLibrary.dependencies.definition import create_dependency
+from SageLibrary.dependencies.definition import Dependency, create_dependency
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.metrics import scrape_metrics, sum_metric
 from SageLibrary.steps.dependencies import start_dependency
 from SageLibrary.steps.worker_settings import override_worker_settings
+from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import wait_until
 
 EVERY_NODE = Target("every node")
@@ -53,8 +54,8 @@ def _parse_worker_settings(arguments: Mapping[str, Any]) -> dict[str, object]:
     return given_settings
 
 
-def _check_dependency_arguments(arguments: Mapping[str, Any]) -> None:
-    create_dependency(*(arguments[name] for name in ("name", "command", "port", "init")))
+def _check_dependency_arguments(arguments: Mapping[str, Any]) -> Dependency:
+    return create_dependency(*(arguments[name] for name in ("name", "command", "port", "init")))
 
 
 def _check_text_is_not_empty(arguments: Mapping[str, Any]) -> None:
@@ -118,7 +119,7 @@ class ApplicationKeywords(Component):
         settings = _parse_worker_settings({"cpus": cpus, "gpus": gpus, "memory": memory, "labels": labels})
         override_worker_settings(self.context, worker, settings)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     @with_argument_check(_check_text_is_not_empty)
     def log_should_contain(
         self, text: str, *, target: Target = EVERY_NODE, within: timedelta = LOG_SEARCH_TIMEOUT
@@ -147,7 +148,7 @@ class ApplicationKeywords(Component):
             f"on {target}",
         )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def metric_should_be(
         self,
         metric: Metric,

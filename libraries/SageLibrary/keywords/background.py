@@ -15,6 +15,7 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.background import BackgroundOperations
+from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import wait_until
 
 DEFAULT_WAIT_TIMEOUT = timedelta(minutes=1)
@@ -43,7 +44,7 @@ class BackgroundKeywords(Component):
         """
         self._operations.start(*words)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def background_operation_should_print(self, text: str, within: timedelta = DEFAULT_WAIT_TIMEOUT) -> None:
         """Waits until the latest background operation prints ``text``.
 
@@ -70,7 +71,7 @@ class BackgroundKeywords(Component):
         if text not in last_output:
             raise AssertionError(f"the output of '{operation.command}' was '{last_output}', should be '{text}'")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def background_operation_should_end(self, within: timedelta = DEFAULT_WAIT_TIMEOUT) -> OperationResult:
         """Waits for the latest background operation to end. Fails if it still runs after ``within``.
 

@@ -9,6 +9,7 @@ from robot.api.deco import keyword
 
 from sage_cluster import OperationResult
 from SageLibrary.arguments.node_name import Host, NodeName
+from SageLibrary.blame import make_operation_error
 from SageLibrary.keywords.component import Component
 from SageLibrary.managers.by_command import CommandBasedManager
 from SageLibrary.steps.operations import ensure_cluster_running
@@ -61,8 +62,8 @@ class ClusterKeywords(Component):
             cluster.stop_and_clean_up() if isinstance(cluster, CommandBasedManager) else cluster.stop_cluster()
         )
         if not result.success:
-            raise AssertionError(
-                f"the test needs a stopped cluster, but '{result.operation}' failed:\n{result.message}"
+            raise make_operation_error(
+                f"the test needs a stopped cluster, but '{result.operation}' failed:\n{result.message}", result
             )
 
     @keyword(tags=[OPERATION_TAG])

@@ -8,9 +8,10 @@ import yaml
 from robot.api.deco import keyword
 
 from SageLibrary.arguments.node_name import NodeName
+from SageLibrary.blame import make_operation_error
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.commands import check_command_result, parse_operation_result, run_cli_command
-from SageLibrary.tags import OPERATION_TAG
+from SageLibrary.tags import CHECK_TAG, OPERATION_TAG
 
 
 class CommandLineKeywords(Component):
@@ -20,7 +21,7 @@ class CommandLineKeywords(Component):
     separate process.
     """
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def command_should_exit_with(self, status: int, command: str, *parts: str) -> None:
         """Runs a ``sage-cluster`` command. Fails unless it exits with ``status`` and prints all ``parts``.
 
@@ -30,7 +31,7 @@ class CommandLineKeywords(Component):
         """
         check_command_result(self.context, self.context.lab.config_path, status, command, *parts)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def json_output_should_contain_value(self, command: str, key: str, value: str) -> None:
         """Runs a ``sage-cluster`` command with ``--json``. Fails unless the output has ``value`` at the dotted ``key``.
 
@@ -61,8 +62,8 @@ class CommandLineKeywords(Component):
         result = self.store_result(parse_operation_result(command_result.stdout, command, command_result.output))
         raylets_after = self.raylets()
         if command_result.exit_code or not result.success:
-            raise AssertionError(
-                f"'{command}' ended with status {command_result.exit_code}, should be 0:\n{result.message}"
+            raise make_operation_error(
+                f"'{command}' ended with status {command_result.exit_code}, should be 0:\n{result.message}", result
             )
         changed_nodes = [name for name in raylets_before if raylets_before[name] != raylets_after[name]]
         stopped_or_restarted_nodes = [name for name in changed_nodes if raylets_before[name]]

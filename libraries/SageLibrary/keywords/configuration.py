@@ -39,6 +39,7 @@ from SageLibrary.managers.choice import create_cluster_manager, create_config_ma
 from SageLibrary.patience import SCALED_CONFIG_KEYS
 from SageLibrary.steps.commands import check_command_result
 from SageLibrary.steps.members import configure_workers, list_configured_workers
+from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import format_for_message, scale_seconds
 
 FIXTURE_FILE_OWNER_UID = 65534 if is_real_root() else -1
@@ -135,7 +136,7 @@ class ConfigurationKeywords(Component):
         """
         configure_workers(self.context, *workers)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def the_configured_workers_should_be(self, *workers: str) -> None:
         """Fails unless the configuration file lists exactly these workers, in this order.
 
@@ -174,7 +175,7 @@ class ConfigFileKeywords(Component):
     line.
     """
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def config_file_should_define_workers(self, text: str, expected: str) -> None:
         """Fails unless a configuration file with this ``text`` loads and has the ``expected`` workers.
 
@@ -185,7 +186,7 @@ class ConfigFileKeywords(Component):
         if workers != expected:
             raise AssertionError(f"the workers were '{workers}', should be '{expected}'")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def config_file_should_be_rejected(self, text: str, *parts: str) -> None:
         """Fails unless a configuration file with this ``text`` is rejected with an error containing all ``parts``.
 
@@ -197,7 +198,7 @@ class ConfigFileKeywords(Component):
         with _expect_config_error("the file was loaded", str(manager.path), *parts):
             manager.load()
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def adding_a_worker_should_update_the_config(self, before: str, worker: str, after: str) -> None:
         """Fails unless adding the worker changes a configuration file from ``before`` to exactly ``after``.
 
@@ -213,7 +214,7 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"{worker} was already configured, should be new")
         self._assert_file_matches(manager.path, after)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def removing_a_worker_should_update_the_config(self, before: str, worker: str, after: str) -> None:
         """Fails unless removing the worker changes a configuration file from ``before`` to exactly ``after``.
 
@@ -227,7 +228,7 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"{worker} was not configured, so it could not be removed")
         self._assert_file_matches(manager.path, after)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def setting_should_be_refused(self, key: str, value: str, *parts: str) -> None:
         """Fails unless setting the key to this value is rejected and leaves the configuration file unchanged.
 
@@ -242,7 +243,7 @@ class ConfigFileKeywords(Component):
         if manager.path.read_bytes() != original_content:
             raise AssertionError(f"the file changed to '{manager.path.read_text()}', should stay as it was")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def changing_a_setting_should_update_the_config_file(self, before: str, key: str, value: str, after: str) -> None:
         """Fails unless setting the key changes a configuration file from ``before`` to exactly ``after``.
 
@@ -262,7 +263,7 @@ class ConfigFileKeywords(Component):
             manager.save_config(parsed_value)
         self._assert_file_matches(manager.path, after)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def concurrent_config_file_edits_should_all_be_saved(self, writers: int) -> None:
         """Adds workers to one configuration file from parallel threads. Fails if any worker is missing afterwards.
 
@@ -283,7 +284,7 @@ class ConfigFileKeywords(Component):
         if actual != {f"w{number}" for number in range(writers)}:
             raise AssertionError(f"the workers were {format_for_message(sorted(actual))}, should be {writers}")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def command_with_custom_config_should_exit_with(self, text: str, status: int, command: str, *parts: str) -> None:
         """Like `Command Should Exit With`, but uses a configuration file that contains ``text``. Needs no lab.
 
@@ -303,7 +304,7 @@ class ConfigFileKeywords(Component):
         if mode != (expected_mode := CREATED_CONFIG_PERMISSIONS if should_create_config else FIXTURE_FILE_PERMISSIONS):
             raise AssertionError(f"the mode of the file was {mode:o} after '{command}', should be {expected_mode:o}")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def command_should_wait_for_the_cluster_lock(self, command: str, text: str = "") -> None:
         """Runs a ``sage-cluster`` command with ``--wait``. Fails unless it waits for the cluster's lock.
 
@@ -327,7 +328,7 @@ class ConfigFileKeywords(Component):
         StatePaths.for_config(path).operation_lock.write_text(json.dumps(other_host_lock_record))
         check_command_result(self.context, path, 1, f"{command} --wait 0.1", *expected_messages, "on another-machine")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def command_should_prompt(self, text: str, command: str, *parts: str) -> None:
         """Runs a ``sage-cluster`` command in a terminal, using a configuration file that contains ``text``.
 
@@ -356,7 +357,7 @@ class ConfigFileKeywords(Component):
                 f"'{command}' showed '{output}' at a terminal, should ask '{format_for_message(missing_parts)}'"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def concurrent_edit_should_not_be_lost(self) -> None:
         """Sets a key while a text editor saves the same configuration file. Fails if either change is lost.
 
@@ -382,7 +383,7 @@ class ConfigFileKeywords(Component):
         if actual != (expected := ({"NAME": "value"}, "editor")):
             raise AssertionError(f"the two values were {actual}, should be {expected}")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def imported_config_should_equal(self, text: str, expected: str) -> None:
         """Imports another tool's cluster file, whose content is ``text``.
 
@@ -404,7 +405,7 @@ class ConfigFileKeywords(Component):
         if actual not in (expected_data, {**FORMAT_VERSION_ENTRY, **expected_data}, expected_with_defaults):
             raise AssertionError(f"the configuration was {actual}, should be {expected_data}")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def first_listed_config_file_should_be_used(self, *paths: str) -> None:
         """Checks which configuration file ``sage-cluster`` prefers when several exist.
 
@@ -424,7 +425,7 @@ class ConfigFileKeywords(Component):
         if actual != expected:
             raise AssertionError(f"the configuration was '{actual}', should be '{expected}'")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def python_api_call_should_reject_option(self, command: str, value: str, *parts: str) -> None:
         """Checks that a Python method of the cluster manager rejects an invalid keyword argument.
 
@@ -444,7 +445,7 @@ class ConfigFileKeywords(Component):
         else:
             raise AssertionError(f"{command} with {value} was accepted, should be refused")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def python_api_call_should_leave_all_workers_unchanged(self, command: str, value: str) -> None:
         """Calls a Python method of the worker manager, and checks that no worker is affected.
 

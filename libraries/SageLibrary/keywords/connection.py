@@ -31,10 +31,10 @@ from sage_cluster.ssh.key_file import decrypt_key_file
 from sage_cluster.ssh.pool import SshPool, map_in_parallel
 from sage_cluster.ssh.target import Target
 from sage_lab import Capability
-from sage_results.recording.verdict import InfraError
+from sage_results.recording.verdict import DeadlineError, InfraError
 from SageLibrary.arguments.node_name import Host, NodeName, require_at_least_one_node
 from SageLibrary.keywords.component import Component
-from SageLibrary.tags import make_fault_tags
+from SageLibrary.tags import CHECK_TAG, make_fault_tags
 from SageLibrary.waiting import scale_seconds, wait_for_value
 
 DEFAULT_COMMAND_TIMEOUT = timedelta(seconds=10)
@@ -85,7 +85,7 @@ class ConnectionKeywords(Component):
     them.
     """
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def connecting_should_fail(
         self,
         problem: SshProblem,
@@ -108,7 +108,7 @@ class ConnectionKeywords(Component):
         with self._open_ssh_pool(overrides) as pool, _expect_ssh_error(f"logging in to {host}:{port}", problem, host):
             pool.run(target, ["true"], timeout=scale_seconds(10))
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def remote_command_should_exit_with(
         self,
         node: NodeName,
@@ -131,7 +131,7 @@ class ConnectionKeywords(Component):
                 f"should be {status} and '{output}'"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def slow_command_should_time_out(self, node: NodeName, deadline: timedelta, command: str = "exec") -> None:
         """Runs an hour-long ``sleep`` over SSH, and expects it to time out after ``deadline``.
 
@@ -150,14 +150,14 @@ class ConnectionKeywords(Component):
             pool.run(Target(node), ["sh", "-c", f"{command} sleep {unique_sleep_argument}"], timeout=timeout_seconds)
         elapsed = time.monotonic() - start_time
         if elapsed > timeout_seconds + scale_seconds(3):
-            raise AssertionError(f"the deadline of {timeout_seconds:g} s took {elapsed:.1f} s")
+            raise DeadlineError(f"the deadline of {timeout_seconds:g} s took {elapsed:.1f} s")
         leftover_processes = self.context.lab.run(
             node, ["sh", "-c", f"ps -eo args= | grep -Fx 'sleep {unique_sleep_argument}' || true"]
         ).stdout
         if leftover_processes.strip():
             raise AssertionError(f"the process left on {node} was '{leftover_processes.strip()}', should be none")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def command_should_not_rerun_after_a_disconnect(self, node: NodeName) -> None:
         """Drops the SSH connection while a command is running.
 
@@ -175,7 +175,7 @@ class ConnectionKeywords(Component):
         if execution_log_lines != ["ran"]:
             raise AssertionError(f"the command ran {len(execution_log_lines)} times, should be once")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def large_ssh_output_should_arrive_intact(self, node: NodeName, megabytes: int) -> None:
         """Prints ``megabytes`` MiB to both standard output and standard error over SSH. Fails if any byte differs.
 
@@ -198,7 +198,7 @@ class ConnectionKeywords(Component):
                     f"{name} had {len(actual)} bytes, should be {len(expected)} with identical content"
                 )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def commands_should_run_in_parallel(self, count: int, within: timedelta, *nodes: NodeName, port: int = 22) -> None:
         """Runs ``count`` one-second SSH commands in parallel, spread over the nodes.
 
@@ -217,12 +217,12 @@ class ConnectionKeywords(Component):
         failures = [f"{target}: {result}" for target, result in results if isinstance(result, SageError)]
         limit_seconds = scale_seconds(within)
         if failures or elapsed > limit_seconds:
-            raise AssertionError(
+            raise DeadlineError(
                 f"{count} commands took {elapsed:.1f} s, should be {limit_seconds:g} s; failed: {failures}"
             )
         logger.info(f"{count} one-second commands took {elapsed:.1f} s")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def login_to_a_busy_ssh_server_should_succeed(self, node: NodeName, port: int) -> None:
         """Occupies the only login slot of an SSH server briefly. Fails unless a second client retries and gets in.
 
@@ -260,7 +260,7 @@ class ConnectionKeywords(Component):
         if result.stdout.strip() != node:
             raise AssertionError(f"the host name was '{result.stdout.strip()}', should be '{node}'")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def new_host_key_should_be_accepted_and_kept(self, node: NodeName, known_hosts: Path) -> None:
         """Checks that a login with ``host_keys: accept-new`` saves the node's host key for later logins.
 
@@ -276,7 +276,7 @@ class ConnectionKeywords(Component):
         with self._open_ssh_pool({"known_hosts": str(known_hosts)}) as pool:
             pool.run(Target(node), ["true"], timeout=scale_seconds(10))
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def remote_command_result_should_be(
         self,
         node: Host,
@@ -340,7 +340,7 @@ class ConnectionKeywords(Component):
         path.write_text(known_hosts + "".join(f"@revoked {line}\n" for line in known_hosts.splitlines() if line))
         return path
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def login_should_use_the_ssh_config_and_agent(self, node: NodeName) -> None:
         """Fails unless ``sage-cluster setup-ssh`` can log in using only ``~/.ssh/config`` and an SSH agent.
 

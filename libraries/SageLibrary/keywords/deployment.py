@@ -17,6 +17,7 @@ from sage_cluster.deployment.own_package import fetch_dependency_wheels
 from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
+from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import format_for_message
 from SageLibrary.wheels import download_wheels
 
@@ -171,7 +172,7 @@ class DeploymentKeywords(Component):
         """
         return self.store_result(self.context.deployment.rollback(names=nodes or None))
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def files_sent_by_the_deployment_should_be(self, *paths: str) -> None:
         """Fails unless the last deployment sent exactly these files to each node on which it succeeded.
 
@@ -194,7 +195,7 @@ class DeploymentKeywords(Component):
             if node.success and not paths and node.details["bytes_sent"]:
                 raise AssertionError(f"the bytes sent to {node.name} were {node.details['bytes_sent']}, should be 0")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def number_of_files_sent_should_be_less_than(self, node: NodeName, than: int) -> None:
         """Checks how many files the last deployment sent to the node.
 
@@ -217,7 +218,7 @@ class DeploymentKeywords(Component):
                 f"should be fewer than {than} and at least one"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def python_api_should_deploy_to_workers(self, *names: NodeName) -> None:
         """Deploys through SAGE's Python API: calls ``deploy_to_worker`` per worker, then ``deploy_to_all_workers``.
 
@@ -252,7 +253,7 @@ class DeploymentKeywords(Component):
         """
         return Path(self._run_as_cluster_user(node, f"readlink {CURRENT_RELEASE_LINK} || true").strip()).name
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def deployed_release_should_be(self, node: NodeName, release: str) -> None:
         """Fails unless ``release`` is the node's current release and the node has no incomplete release.
 
@@ -270,7 +271,7 @@ class DeploymentKeywords(Component):
                 f"the partial releases on {node} were {format_for_message(incomplete_releases)}, should be none"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def deployed_command_should_print(self, command: str, text: str, *nodes: NodeName) -> None:
         """Runs a command of the deployed project, without arguments, on these nodes as the cluster's user.
 
@@ -284,7 +285,7 @@ class DeploymentKeywords(Component):
             if output != text:
                 raise AssertionError(f"the output of '{command}' on {node} was '{output}', should be '{text}'")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def module_should_be_importable(self, module: str, *nodes: NodeName) -> None:
         """Imports the module on each given node, using Ray's Python and the deployed release. Fails on any error.
 

@@ -10,9 +10,12 @@ from robot.api.deco import keyword
 
 from sage_cluster import NodeState
 from sage_results.recording.recording import Observation
+from sage_results.recording.verdict import DeadlineError
 from SageLibrary.arguments.node_name import NodeName
+from SageLibrary.blame import make_operation_error
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.health import await_all_nodes_in_state, await_node_state, query_node_state, query_status
+from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import assert_value_stays, format_for_message, scale_seconds
 
 NO_WAIT = timedelta(seconds=0)
@@ -25,7 +28,7 @@ class ExpectationKeywords(Component):
     query the cluster manager each time.
     """
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def the_operation_should_succeed(self, within: timedelta | None = None) -> None:
         """Fails unless the last operation succeeded on every node.
 
@@ -36,13 +39,13 @@ class ExpectationKeywords(Component):
         """
         result = self.last_result()
         if not result.success:
-            raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
+            raise make_operation_error(f"'{result.operation}' failed:\n{result.message}", result)
         if within is not None and result.elapsed > (limit_seconds := scale_seconds(within)):
-            raise AssertionError(
+            raise DeadlineError(
                 f"'{result.operation}' took {result.elapsed:.1f} s, should be {limit_seconds:g} s or less"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def the_operation_should_fail(self, *parts: str) -> None:
         """Fails unless the last operation failed with a message containing all ``parts``.
 
@@ -57,7 +60,7 @@ class ExpectationKeywords(Component):
                 f"the failure was '{result.message}', should contain '{format_for_message(missing_parts)}'"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def the_operation_should_fail_only_on(self, node: NodeName) -> None:
         """Fails unless the last operation failed on this node and on no other.
 
@@ -67,7 +70,7 @@ class ExpectationKeywords(Component):
         if failed_nodes != [node]:
             raise AssertionError(f"the nodes that failed were {format_for_message(failed_nodes)}, should be {node}")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def the_operation_should_have_started_no_node(self) -> None:
         """Fails unless the last operation found all of its target nodes already running.
 
@@ -79,7 +82,7 @@ class ExpectationKeywords(Component):
                 f"the nodes that were started were {format_for_message(started_nodes)}, should be none"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def workers_should_have_started_in_parallel(self) -> None:
         """Fails unless the last operation's first two worker starts overlapped in time.
 
@@ -100,7 +103,7 @@ class ExpectationKeywords(Component):
         if len(workers) > 1 and worker_state_sequence[:2] != ["starting", "starting"]:
             raise AssertionError(f"the workers were {worker_state_sequence}, should include two whose starts overlap")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def number_of_parallel_starts_should_be(self, count: int) -> None:
         """Checks how many nodes the last operation started at the same time. Fails unless the peak was ``count``.
 
@@ -122,7 +125,7 @@ class ExpectationKeywords(Component):
         if peak_parallel_starts != count:
             raise AssertionError(f"the nodes that started at once were {peak_parallel_starts}, should be {count}")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def no_process_should_have_been_killed(self) -> None:
         """Fails if the last operation had to kill Ray processes that did not exit by themselves.
 
@@ -139,7 +142,7 @@ class ExpectationKeywords(Component):
                     f"should be {allowed_kill_count} at most"
                 )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def node_should_be(self, node: NodeName, state: NodeState, within: timedelta = NO_WAIT) -> None:
         """Fails unless the node is in this state. If ``within`` is given, waits up to that long for the state.
 
@@ -149,7 +152,7 @@ class ExpectationKeywords(Component):
         """
         await_node_state(self.context, node, state, within)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def node_state_should_remain(self, node: NodeName, state: NodeState, lasting: timedelta) -> None:
         """Fails unless the node is in this state and stays in it. ``lasting`` is how long to keep checking.
 
@@ -157,7 +160,7 @@ class ExpectationKeywords(Component):
         """
         assert_value_stays(f"the state of {node}", lambda: query_node_state(self.context, node), state.value, lasting)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def every_node_should_be(self, state: NodeState, within: timedelta = NO_WAIT) -> None:
         """Fails unless the head and all configured workers are in this state. ``within`` is how long to wait for it.
 
@@ -165,7 +168,7 @@ class ExpectationKeywords(Component):
         """
         await_all_nodes_in_state(self.context, state, within)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def the_active_workers_should_be(self, *names: NodeName) -> None:
         """Fails unless exactly these workers are running. List them in the order of the configuration file.
 
@@ -185,7 +188,7 @@ class ExpectationKeywords(Component):
         """
         return query_status(self.context).head.session
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def the_dashboard_should_answer(self) -> str:
         """Fails unless the Ray dashboard answers over HTTP and reports the head's session. Returns its URL.
 

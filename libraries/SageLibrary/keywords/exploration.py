@@ -21,6 +21,7 @@ from sage_lab.faults import FaultKind, FaultNotEffectiveError, heal_all, kind_of
 from sage_results.recording.verdict import InconclusiveError, Outcome
 from SageLibrary.application.search.loop import ScenarioAttempt, ScenarioSearch
 from SageLibrary.arguments.workload import Workload
+from SageLibrary.blame import make_operation_error
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.faults import inject_on_nodes
 from SageLibrary.steps.work import WorkloadRunner
@@ -144,7 +145,9 @@ class ExplorationKeywords(Component):
         restart_result = self.context.cluster.restart_cluster()
         if not restart_result.success:
             steps = _format_steps(schedule, promises)
-            raise AssertionError(f"the cluster could not be restarted:\n{restart_result.message}\nafter:\n{steps}")
+            raise make_operation_error(
+                f"the cluster could not be restarted:\n{restart_result.message}\nafter:\n{steps}", restart_result
+            )
         return self._run_schedule(replace(schedule, faults=()), promises)
 
     def _inject_planned_faults(self, schedule: FaultSchedule) -> None:

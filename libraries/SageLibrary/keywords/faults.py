@@ -12,6 +12,7 @@ from sage_cluster import NodeState
 from sage_cluster.supervision.incidents import UNHEALTHY_STATES
 from sage_lab import Capability
 from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all
+from sage_results.recording.verdict import DeadlineError
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.node_name import NodeName
@@ -424,7 +425,7 @@ class FaultKeywords(Component):
             alarm_time for alarm_time, _, alarm_text in seen_alarms if expected_reason in alarm_text
         )
         if first_alarm_time - start_time > detection_limit_seconds:
-            raise AssertionError(
+            raise DeadlineError(
                 f"it was detected after {first_alarm_time - start_time:.2f} s, should be {detection_limit_seconds:g} s"
             )
         return first_alarm_time

@@ -8,10 +8,12 @@ from datetime import timedelta
 from robot.api.deco import keyword
 
 from sage_cli.data import find_data_path
+from sage_results.recording.verdict import DeadlineError
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import MAX_LOGGED_OUTPUT_LENGTH, Component
 from SageLibrary.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
+from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import format_for_message, scale_seconds
 from SageLibrary.work.driver import Driver, ProgramProgress, ProgramResult
 
@@ -28,7 +30,7 @@ class DriverScriptKeywords(Component):
         super().__init__(context)
         self._drivers: list[Driver] = []
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def live_ray_nodes_should_be(self, *nodes: NodeName) -> None:
         """Fails unless a Ray driver on the head sees exactly these nodes alive.
 
@@ -46,7 +48,7 @@ class DriverScriptKeywords(Component):
                 f"should be {format_for_message(expected_addresses)}"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def a_task_should_run_on_nodes(self, *nodes: NodeName) -> None:
         """Runs one Ray task on each node of the cluster. Fails unless the tasks ran on exactly these nodes.
 
@@ -92,7 +94,7 @@ class DriverScriptKeywords(Component):
         with self.context.cleanups.use_outermost_suite_scope():  # a later test may check the answer
             self.context.cleanups.add(lambda: self._drivers.pop().stop_and_wait(0))
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def driver_script_output_should_be(self, answer: str, timeout: timedelta = DEFAULT_ANSWER_TIMEOUT) -> None:
         """Waits for the script started by `Start Driver Script` to print its answer, and checks that answer.
 
@@ -114,7 +116,7 @@ class DriverScriptKeywords(Component):
                 f"its output:\n{output_tail}"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def result_from_each_node_should_be(self, answers: str, answer: str, *nodes: NodeName) -> None:
         """Fails unless a driver script reported results for exactly these nodes, and each result equals ``answer``.
 
@@ -140,7 +142,7 @@ class DriverScriptKeywords(Component):
     def _make_driver_error(self, script: str, driver_result: ProgramResult, timeout_seconds: float) -> AssertionError:
         if driver_result.status is None:
             address = get_gcs_address(self.context)
-            return AssertionError(
+            return DeadlineError(
                 f"{script} made no progress with Ray at {address} within {scale_seconds(timeout_seconds):g} s"
             )
         return AssertionError(

@@ -16,6 +16,7 @@ from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.drivers import NO_AUTH_ENVIRON
 from SageLibrary.steps.processes import assert_no_cluster_processes
+from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import assert_value_stays, format_for_message, wait_until
 
 DEFAULT_NODE_CHECK_TIMEOUT = timedelta(seconds=30)
@@ -40,7 +41,7 @@ class NodeKeywords(Component):
         """
         return self.shell_on(node, command, user, timeout.total_seconds())
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def node_should_have_stale_session_files(self, node: NodeName) -> None:
         """Fails unless the node still has the socket files of a Ray session, but runs no cluster process.
 
@@ -52,7 +53,7 @@ class NodeKeywords(Component):
         if processes:
             raise AssertionError(f"Ray's processes on {node} were {format_for_message(processes)}, should be none")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def node_should_run_only_these_ray_processes(
         self, node: NodeName, *programs: Literal["raylet", "gcs_server"]
     ) -> None:
@@ -72,7 +73,7 @@ class NodeKeywords(Component):
                 f"should be {format_for_message(sorted(programs))}"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def node_should_be_clean(self, *nodes: NodeName) -> None:
         """Fails if the cluster's user has left a process, a Ray session directory or a listening port on these nodes.
 
@@ -97,7 +98,7 @@ class NodeKeywords(Component):
                 if items:
                     raise AssertionError(f"the {kind} left on {node} were {format_for_message(items)}, should be none")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def every_node_should_be_as_configured(self) -> None:
         """Fails unless each node's raylet was started with the configured CPU count and object store memory.
 
@@ -147,7 +148,7 @@ class NodeKeywords(Component):
     def _list_head_listening_ports(self) -> list[str]:
         return sorted({line.split()[3].rpartition(":")[2] for line in self.shell_on("head", "ss -Hltn").splitlines()})
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def ray_session_logs_should_be_archived(self, session: str, *nodes: NodeName) -> None:
         """Fails unless the logs of an ended Ray session are in the configured ``log_dir`` on these nodes.
 
@@ -187,7 +188,7 @@ class NodeKeywords(Component):
         self.context.timeline.record_duration(MANUAL_START_TIMING_LABEL, round(elapsed_seconds, 3))
         return elapsed_seconds
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def raylet_environment_variable_should_be(self, node: NodeName, name: str, value: str) -> None:
         """Fails unless one raylet runs on the node and its environment variable ``name`` has this value.
 
@@ -201,7 +202,7 @@ class NodeKeywords(Component):
         if variables.get(name) != value:
             raise AssertionError(f"{name} of the raylet on {node} was '{variables.get(name)}', should be '{value}'")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def ray_should_stay_stopped_on(self, node: NodeName, lasting: timedelta) -> None:
         """Checks the node repeatedly, and fails if a raylet is running. ``lasting`` is how long to keep checking.
 

@@ -10,12 +10,14 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cli.waiting import Deadline
-from sage_results.recording.verdict import InconclusiveError
+from sage_results.recording.verdict import DeadlineError, InconclusiveError
 from SageLibrary.arguments.node_name import require_at_least_one_node
 from SageLibrary.arguments.spare import skip_without
+from SageLibrary.blame import make_operation_error
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
 from SageLibrary.steps.members import configure_workers
+from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import POLL_SECONDS, format_for_message, scale_seconds
 
 
@@ -48,10 +50,12 @@ class ScalingKeywords(Component):
             configure_workers(self.context, *workers, *nodes_to_stop)
             result = self.context.cluster.workers.stop_workers(names=nodes_to_stop)
             if not result.success:
-                raise AssertionError(f"{', '.join(nodes_to_stop)} could not be stopped:\n{result.message}")
+                raise make_operation_error(
+                    f"{', '.join(nodes_to_stop)} could not be stopped:\n{result.message}", result
+                )
         configure_workers(self.context, *workers)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def worker_should_have_been_drained(self, *workers: str) -> None:
         """Fails unless the last operation drained these workers.
 
@@ -68,7 +72,7 @@ class ScalingKeywords(Component):
                 f"should have been {format_for_message(undrained_workers)} too"
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def at_most_one_worker_should_be_down(self, *workers: str, within: timedelta) -> None:
         """Monitors a rolling restart until it ends. Start the restart with `Start Background Operation`.
 
@@ -84,7 +88,7 @@ class ScalingKeywords(Component):
         down_workers_per_poll: list[set[str]] = []
         while self.context.operations.current():
             if not deadline.remaining_seconds():
-                raise AssertionError(
+                raise DeadlineError(
                     f"'{restart_begin_event['operation']}' was still running, should end within {timeout_seconds:g} s"
                 )
             try:

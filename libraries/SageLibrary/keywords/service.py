@@ -114,17 +114,19 @@ class ServiceKeywords(Component):
     ) -> None:
         """Sends requests to the service deployed by `Serve Application` while a fault is injected and healed.
 
-        Fails if a response is wrong, a lost replica does not recover, or a promise in ``should`` is broken. Promises
-        include ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers),
+        Fails if a response is wrong, a lost replica does not recover, the service does not answer again afterwards, or
+        a promise in ``should`` is broken. Promises include ``answer at least 99 %``, ``stall at most 5 s``,
         ``p99 at most 500 ms``, ``replicas return within 60 s``, ``lose no write``, ``duplicate no write``. The test is
-        inconclusive if the target node had no replica. It is also inconclusive if the target is a dependency, such as a
-        database, that the service was not using. Requests go from this machine to a proxy that the fault does not hit.
+        inconclusive if a promise cannot be shown, if the target node had no replica, actor or running task, or if the
+        target is a dependency that the service was not using. Requests go from this machine to a proxy that the fault
+        does not hit.
 
         ``check_during`` is a shell command that must succeed during the fault, and ``check`` is one that must succeed
         after the recovery. ``upgrade`` is another version of the service to deploy while the requests are being sent.
         For the other arguments, see `Work Should Survive`.
 
         | Service Should Survive | power cut | a node with a replica | 10 s | answer at least 99 % | stall at most 5 s |
+        | Start Dependency | postgresql |
         | Service Should Survive | power cut | dependency postgresql | 5 s | lose no write | duplicate no write |
         | Service Should Survive | no fault | every node | 0 s | lose nothing | upgrade=orders/v2.yaml |
         """

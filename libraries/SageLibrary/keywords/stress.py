@@ -24,7 +24,7 @@ from SageLibrary.stress.observed import REFRESH_INTERVAL_KEY
 from SageLibrary.stress.performer import OperationOutcome, RealCluster
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.stress.team import CONTROLLER_NODES, LEASE_DURATION_SECONDS, WORKER_NODES, MultiControllerTest
-from SageLibrary.tags import make_fault_tags
+from SageLibrary.tags import CHECK_TAG, make_fault_tags
 from SageLibrary.waiting import scale_seconds
 
 LIST_NODES_TIMEOUT_SECONDS = 10.0
@@ -48,7 +48,7 @@ class StressKeywords(Component):
         logger.info(f"{worker_count} workers, {reason}", also_console=True)
         return worker_count
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def random_operations_should_keep_the_cluster_consistent(self, number: int, seed: str = "") -> None:
         """Runs the given number of random cluster operations, beginning with a stopped cluster.
 
@@ -80,7 +80,7 @@ class StressKeywords(Component):
                 render_table(("", "operation", "ended", "including the check", "the cluster is"), table_rows), html=True
             )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def concurrent_operations_should_keep_the_cluster_consistent(
         self, callers: int, rounds: int, seed: str = ""
     ) -> None:

@@ -21,7 +21,7 @@ from SageLibrary.steps.health import (
     read_states_from_supervisor,
     require_supervisor_pid,
 )
-from SageLibrary.tags import make_fault_tags
+from SageLibrary.tags import CHECK_TAG, make_fault_tags
 from SageLibrary.waiting import format_for_message, wait_for_value, wait_until
 
 JOURNAL_EVENT_TIMEOUT = timedelta(seconds=5)
@@ -92,7 +92,7 @@ class SupervisorKeywords(Component):
         """
         self.context.supervision.end()
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def supervisor_should_report(self, node: NodeName, reason: str, within: timedelta) -> None:
         """Waits until the supervisor's explanation of the node's state contains ``reason``. Fails after ``within``.
 
@@ -120,7 +120,7 @@ class SupervisorKeywords(Component):
         """
         self._event_count_start_time = time.monotonic()
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def nothing_should_have_been_repaired(self) -> None:
         """Fails if the supervisor has decided on a repair since `Start Counting Repairs`.
 
@@ -128,7 +128,7 @@ class SupervisorKeywords(Component):
         """
         self.repair_count_should_be_at_most(0)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def repair_count_should_be_at_most(self, count: int) -> None:
         """Fails if the supervisor has decided on more than ``count`` repairs since `Start Counting Repairs`.
 
@@ -140,7 +140,7 @@ class SupervisorKeywords(Component):
         if len(repairs) > count:
             raise AssertionError(f"the repairs were {format_for_message(repairs)}, should be {count} at most")
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def supervisor_should_log_event(
         self, node: NodeName, event: str, text: str = "", within: timedelta = JOURNAL_EVENT_TIMEOUT
     ) -> None:
@@ -170,7 +170,7 @@ class SupervisorKeywords(Component):
             text or "at least one",
         )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def supervisor_should_see_all_nodes_running(self, within: timedelta = HEALTHY_CLUSTER_TIMEOUT) -> None:
         """Waits until the supervisor sees all nodes running. Fails after ``within``.
 
@@ -182,7 +182,7 @@ class SupervisorKeywords(Component):
         """
         await_healthy(self.context, within)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def supervisor_should_report_node_state(self, node: NodeName, state: Health, within: timedelta) -> None:
         """Waits until the supervisor reports the node in this state. Fails after ``within``.
 
@@ -197,7 +197,7 @@ class SupervisorKeywords(Component):
             within,
         )
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def worker_should_recover_automatically(self, worker: NodeName, within: timedelta) -> None:
         """Waits until the worker is running again. Does not start the worker. Fails after ``within``.
 

@@ -18,6 +18,7 @@ from sage_lab.state import default_name
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.keywords.component import Component
 from SageLibrary.lab_choice import build_lab
+from SageLibrary.tags import CHECK_TAG
 
 REPRO_SCRIPTS_DIRECTORY = get_bundled_path("resources/track-record")
 BUG_REPRODUCED_EXIT_STATUS = 42
@@ -28,7 +29,7 @@ REPRO_SCRIPT_TIMEOUT_SECONDS = 180.0
 class KnownRayBugKeywords(Component):
     """Known Ray bugs."""
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def ray_bug_should_affect_only_listed_releases(self, issue: int, since: str = "0", until: str = "") -> None:
         """Tries to reproduce a Ray issue in a new lab, using a script from ``resources/track-record``.
 

@@ -16,7 +16,7 @@ from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.faults import skip_if_any_fault_unsupported
 from SageLibrary.steps.work import WorkloadRunner
-from SageLibrary.tags import make_fault_tags
+from SageLibrary.tags import CHECK_TAG, make_fault_tags
 from SageLibrary.work.promise import Promise
 
 
@@ -78,7 +78,7 @@ class WorkloadKeywords(Component):
         """
         self._workload_runner.start_workload(workload)
 
-    @keyword
+    @keyword(tags=[CHECK_TAG])
     def workload_should_keep_its_promises(self, *should: Promise) -> None:
         """Stops the workload started by `Start Workload`, and checks it against promises such as ``lose nothing``.
 

@@ -15,15 +15,15 @@ NAMED_ARGUMENT_PATTERN = re.compile(r"([\w -]+?)([=\uff1d])")
 TYPO_SIMILARITY_THRESHOLD = 0.75
 
 
-def check_step_arguments(step: running.Keyword, keyword: running.LibraryKeyword, step_result: result.Keyword) -> None:
+def check_step_arguments(step: running.Keyword, keyword: running.LibraryKeyword, step_result: result.Keyword) -> bool:
     """Validate a keyword's arguments during a dry run, and mark the step as failed if they are invalid.
 
     If the step has already failed, its message may be replaced with a clearer one. Only the keywords of SageLibrary and
-    its translations are checked.
+    its translations are checked. Return False if such a step is invalid or cannot be read.
     """
     check_keyword = getattr(keyword.owner.instance, "check_keyword", None) if keyword.owner else None
     if check_keyword is None:
-        return
+        return True
     problem = _describe_repeated_argument(step, keyword) or _describe_misspelt_argument(
         step, keyword, has_step_failed=step_result.failed
     )
@@ -33,13 +33,14 @@ def check_step_arguments(step: running.Keyword, keyword: running.LibraryKeyword,
                 step.args, step.named_args, BuiltIn()._variables, _get_argument_converters(keyword.owner)
             )
         except (DataError, ValueError):  # an argument uses a variable that is set only in a real run
-            return
+            return False
         try:
             check_keyword(keyword.name, args, dict(named_args))
         except ValueError as error:
             problem = str(error)
     if problem:
         step_result.status, step_result.message = "FAIL", problem
+    return not step_result.failed
 
 
 @lru_cache(maxsize=8)

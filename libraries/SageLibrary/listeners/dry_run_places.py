@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 
 from robot import result, running
@@ -30,7 +31,8 @@ class ErrorLocationListener:
 
     ROBOT_LISTENER_API_VERSION = 3
 
-    def __init__(self) -> None:
+    def __init__(self, on_unchecked_step: Callable[[], None]) -> None:
+        self._on_unchecked_step = on_unchecked_step
         self._setup_errors_per_suite: list[list[str]] = []
         self._errors: list[str] = []
 
@@ -48,8 +50,8 @@ class ErrorLocationListener:
     def end_library_keyword(
         self, data: running.Keyword, keyword: running.LibraryKeyword, result: result.Keyword
     ) -> None:
-        if BuiltIn().dry_run_active:
-            dry_run_arguments.check_step_arguments(data, keyword, result)
+        if BuiltIn().dry_run_active and not dry_run_arguments.check_step_arguments(data, keyword, result):
+            self._on_unchecked_step()
         self.end_keyword(data, result)
 
     def end_keyword(self, data: running.Keyword, result: result.Keyword) -> None:

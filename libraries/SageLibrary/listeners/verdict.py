@@ -17,10 +17,10 @@ from robot.utils import ErrorDetails
 from sage_lab import Lab, LabError
 from sage_lab.faults import Origin
 from sage_results.recording.rows import add_row_labels, format_row_label
-from sage_results.recording.verdict import InconclusiveError, InfraError, Outcome, determine_test_outcome
+from sage_results.recording.verdict import DeadlineError, InconclusiveError, InfraError, Outcome, determine_test_outcome
 from SageLibrary.blame import reclassify_if_lab_failed
 from SageLibrary.listeners.operations import OperationVerifier
-from SageLibrary.tags import INJECTS_FAULT_TAG, OPERATION_TAG
+from SageLibrary.tags import CHECK_TAG, INJECTS_FAULT_TAG, OPERATION_TAG
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
@@ -66,7 +66,7 @@ class VerdictListener:
         injects_fault = INJECTS_FAULT_TAG in keyword.tags
         self._operation_verifier.verify_after_keyword(
             injects_fault=injects_fault,
-            may_change_nodes=injects_fault or not (OPERATION_TAG in keyword.tags or "Should" in keyword.name),
+            may_change_nodes=injects_fault or not (OPERATION_TAG in keyword.tags or CHECK_TAG in keyword.tags),
         )
 
     def start_test(self, data: running.TestCase, _: result.TestCase) -> None:
@@ -105,7 +105,7 @@ class VerdictListener:
         method, so they are handled here.
         """
         if result.failed and ROBOT_TIMEOUT_MESSAGE_PATTERN.fullmatch(result.message):
-            error = AssertionError(result.message)
+            error = DeadlineError(result.message)
             result.message = _format_robot_message(
                 reclassify_if_lab_failed(error, self._context, self._test_start_time)
             )

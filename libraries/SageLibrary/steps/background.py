@@ -12,6 +12,7 @@ from pathlib import Path
 from robot.api import logger
 
 from sage_cluster import OperationResult
+from sage_results.recording.verdict import DeadlineError
 from sage_results.report.log import render_links
 from SageLibrary.context import Context
 from SageLibrary.steps.commands import parse_operation_result
@@ -47,7 +48,7 @@ class BackgroundOperation:
         try:
             return self.process.wait(timeout_seconds)
         except subprocess.TimeoutExpired:
-            raise AssertionError(
+            raise DeadlineError(
                 f"'{self.command}' was still running, should end within {timeout_seconds:g} s; "
                 f"its output:\n{self.read_progress_output()}"
             ) from None

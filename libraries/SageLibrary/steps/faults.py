@@ -14,6 +14,7 @@ from sage_lab.faults.families import dependency
 from sage_results.recording import recording
 from SageLibrary.arguments.faults import NO_FAULT, PSEUDO_FAULT_NAMES, ROLLING_RESTART, Faults, group_options_by_fault
 from SageLibrary.arguments.target import Target
+from SageLibrary.blame import make_operation_error
 from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import get_targeted_dependencies, restore_dependencies
 from SageLibrary.waiting import scale_seconds
@@ -178,5 +179,5 @@ def _run_rolling_restart(context: Context, nodes: list[str]) -> recording.Fault:
         names=workers, rolling=True, wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS)
     )
     if not result.success:
-        raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
+        raise make_operation_error(f"'{result.operation}' failed:\n{result.message}", result)
     return recording.Fault("", ROLLING_RESTART, tuple(workers), start_time, healed=time.monotonic())

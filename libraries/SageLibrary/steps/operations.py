@@ -7,6 +7,7 @@ import json
 from robot.api import logger
 
 from sage_cluster import OperationResult
+from SageLibrary.blame import make_operation_error
 from SageLibrary.context import Context
 
 
@@ -23,4 +24,6 @@ def ensure_cluster_running(context: Context) -> None:
         return
     result = store_result(context, context.cluster.start_cluster())
     if not result.success:
-        raise AssertionError(f"the test needs a running cluster, but '{result.operation}' failed:\n{result.message}")
+        raise make_operation_error(
+            f"the test needs a running cluster, but '{result.operation}' failed:\n{result.message}", result
+        )

@@ -16,6 +16,7 @@ from sage_cli.waiting import Deadline, poll, wait_while
 from sage_cluster import NodeState
 from sage_lab.errors import NodeStateError
 from sage_lab.faults.events import EVENT_LOG_FILE_NAME
+from sage_lab.providers import Machine
 from sage_results.recording.events import Event
 from sage_results.report.log import render_links, render_workload_table
 from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
@@ -44,6 +45,7 @@ from SageLibrary.wheels import download_wheels
 from SageLibrary.work import history
 from SageLibrary.work.judge import WorkloadEvaluation, evaluate_history
 from SageLibrary.work.promise import Promise
+from SageLibrary.work.promise_results import format_promise_lines
 from SageLibrary.work.running import RunningWorkloads
 
 WARM_UP_SECONDS = 2.0
@@ -62,8 +64,12 @@ class RequestSource(Protocol):
 class WorkloadRunner:
     """Runs one workload at a time, and checks its results."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, is_node_in_use: Callable[[Machine], bool] | None = None) -> None:
+        """``is_node_in_use`` decides whether a fault on a node hits the work. By default, any earlier task counts."""
         self._context = context
+        self._is_node_in_use = is_node_in_use or (
+            lambda node: has_run_task_or_actor(node, context.ray_directory(node.name))
+        )
         self._trigger_waiter = TriggerWaiter(context)
         self._request_source: RequestSource | None = None
         self._start_time = 0.0
@@ -99,7 +105,7 @@ class WorkloadRunner:
         def targets_are_idle() -> bool:
             for name in nodes:
                 with suppress(NodeStateError):  # an earlier fault has powered the node off or frozen it
-                    if has_run_task_or_actor(context.lab.node(name), context.ray_directory(name)):
+                    if self._is_node_in_use(context.lab.node(name)):
                         self.record_event(Event(time.monotonic(), history.NODE_ACTIVITY_EVENT, name, {}))
                         return False
             return True
@@ -249,7 +255,7 @@ class WorkloadRunner:
         try:
             evaluation.raise_unless_passed(*advice)
         except AssertionError as error:
-            reclassified_error = reclassify_starved_workload(error, evaluation.violations, self._context.stall_monitor)
+            reclassified_error = reclassify_starved_workload(error, evaluation, self._context.stall_monitor)
             raise reclassified_error from None
 
     def stop_and_evaluate(self, promises: Sequence[Promise]) -> WorkloadEvaluation:
@@ -272,6 +278,7 @@ class WorkloadRunner:
             history_path, [*events, *self._extra_events, history.make_promises_event(self._start_time, promises)]
         )
         evaluation = evaluate_history(history.read_history(history_path))
+        logger.info(format_promise_lines(evaluation.results).strip())
         for stats in evaluation.workload_stats:
             self._context.timeline.record_workload_statistics(stats)
         logger.info(render_links("every request", {history_path.name: f"work/{history_path.name}"}), html=True)

@@ -7,6 +7,7 @@ from functools import partial
 
 from robot.api import SkipExecution
 
+from SageLibrary.blame import make_operation_error
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import CLUSTER_LOCK_TIMEOUT_SECONDS
 from SageLibrary.waiting import scale_seconds
@@ -39,4 +40,4 @@ def _apply_settings(context: Context, worker: str, settings: Mapping[str, object
             names=[worker], wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS)
         )
         if not result.success:
-            raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
+            raise make_operation_error(f"'{result.operation}' failed:\n{result.message}", result)

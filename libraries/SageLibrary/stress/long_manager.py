@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Self, cast
 
 from sage_cluster import ClusterManager, ConfigManager
+from sage_results.recording.verdict import DeadlineError
 from SageLibrary.stress.model import Operation
 from SageLibrary.stress.performer import OperationOutcome, run_cluster_operation
 
@@ -41,7 +42,7 @@ class ClusterManagerSubprocess:
                 return cast("OperationOutcome", self._connection.recv())
         except (EOFError, OSError):
             self._process.join()
-        raise AssertionError(
+        raise DeadlineError(
             f"the manager, exit status {self._process.exitcode}, did not answer to '{operation}', "
             f"should do so within {RESPONSE_TIMEOUT_SECONDS:g} s"
         )

@@ -11,10 +11,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise
 
+from sage_results.recording.recording import Fault
 from SageLibrary.work.history import Execution, History, Request, RequestOutcome
 
 MAX_LISTED_REQUESTS = 8
 """The maximum number of requests to list in a failure message."""
+MIN_ASSUMED_FAULT_SECONDS = 1.0
+"""The minimum time for which a fault is assumed to affect a workload, even if the fault is instantaneous."""
 
 
 @dataclass(frozen=True)
@@ -40,9 +43,15 @@ class Violation:
     requests: tuple[Request, ...] = ()
     is_time_limit_violation: bool = False
     stall: Stall | None = None
+    advice: str = ""
 
 
 InvariantCheck = Callable[[History], Iterator[Violation]]
+
+
+def did_request_meet_fault(request: Request, fault: Fault) -> bool:
+    fault_end_time = max(fault.healed or fault.injected, fault.injected + MIN_ASSUMED_FAULT_SECONDS)
+    return request.sent_at <= fault_end_time and request.ended_at >= fault.injected
 
 
 def find_early_exits(history: History) -> Iterator[Violation]:
@@ -171,16 +180,14 @@ def find_missing_replicas(history: History) -> Iterator[Violation]:
         yield Violation(f"the replicas did not return in time: {history.driver_output}", is_time_limit_violation=True)
 
 
-INVARIANT_CHECKS: tuple[InvariantCheck, ...] = (
-    find_early_exits,
-    find_reported_check_failures,
+CORRECTNESS_CHECKS: tuple[InvariantCheck, ...] = (
     find_wrong_answers,
     find_duplicate_executions,
     find_lost_increments,
     find_duplicate_actors,
     find_cpu_overcommits,
-    find_missing_replicas,
 )
+"""The checks of the promise ``be right``, which applies to every run."""
 
 
 def format_violation(violation: Violation, history: History) -> str:

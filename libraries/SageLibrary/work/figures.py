@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from statistics import median
 
-from sage_results.recording.work import WorkloadStatistics
+from sage_results.recording.work import Latency, WorkloadStatistics
 from SageLibrary.work.history import History, Request, RequestOutcome
 
 RECOVERED_THROUGHPUT_FRACTION = 0.9
@@ -29,12 +29,16 @@ def compute_workload_statistics(history: History, workload_name: str) -> Workloa
     first_fault_injected_at = min((fault.injected for fault in history.faults), default=None)
     last_fault_healed_at = max((fault.healed or end_time for fault in history.faults), default=None)
     count_by_outcome = Counter(request.outcome for request in requests)
-    stall_start, stall_seconds = _find_longest_stall(
-        requests,
-        _find_warm_up_end(history, workload_name),
-        end_time,
-        is_service=workload_name in history.http_workload_names,
+    warm_up_end = _find_warm_up_end(history, workload_name)
+    stall_start, stall_seconds = (
+        _find_longest_service_stall(requests, warm_up_end, end_time, history.baseline_latencies)
+        if workload_name in history.http_workload_names
+        else _find_longest_stall(requests, warm_up_end, end_time)
     )
+    answered = [request for request in requests if request.outcome is RequestOutcome.ANSWERED]
+    baseline_latencies = [seconds for latencies in history.baseline_latencies.values() for seconds in latencies] or [
+        request.ended_at - request.sent_at for request in answered if request.ended_at < (first_fault_injected_at or 0)
+    ]
     rate_before_fault = rate_during_fault = rate_after_recovery = recovery_seconds = None
     if first_fault_injected_at is not None and last_fault_healed_at is not None:
         fault_second_index = max(0, int(first_fault_injected_at - start_time))
@@ -67,6 +71,10 @@ def compute_workload_statistics(history: History, workload_name: str) -> Workloa
         rate_after_recovery,
         recovery_seconds,
         tuple(f"{fault.kind} on {', '.join(fault.targets)}" for fault in history.faults),
+        Latency.from_seconds(
+            request.ended_at - request.sent_at for request in answered if request.ended_at >= warm_up_end
+        ),
+        Latency.from_seconds(baseline_latencies),
     )
 
 
@@ -74,8 +82,10 @@ def _find_warm_up_end(history: History, workload_name: str) -> float:
     """Return the time at which a workload finished warming up.
 
     The warm-up ends once the first answer has arrived and the recorded warm-up period is over. If a fault is injected
-    before then, the warm-up ends at that fault.
+    before then, the warm-up ends at that fault. A service has answered before its traffic begins.
     """
+    if workload_name in history.http_workload_names:
+        return history.warm_up_end_time or history.start_times[workload_name]
     first_answer_time = min(
         (
             request.ended_at
@@ -94,14 +104,33 @@ def _find_warm_up_end(history: History, workload_name: str) -> float:
     )
 
 
-def _find_longest_stall(
-    requests: Sequence[Request], warm_up_end: float, end_time: float, *, is_service: bool
+def _find_longest_service_stall(
+    requests: Sequence[Request], warm_up_end: float, end_time: float, baseline: Mapping[str, Sequence[float]]
 ) -> tuple[float, float]:
+    """Return the start time and the duration of a service's longest stall, ignoring the warm-up.
+
+    A stall begins when a request's answer is due: after the shortest latency without faults. It ends with the answer
+    to this request or to a later one of its kind. So one slow request is no stall, but a queue is.
+    """
+    longest_stall = end_time, 0.0
+    for recipient in {request.recipient for request in requests}:
+        own_requests = [request for request in requests if request.recipient == recipient]
+        answered = [request for request in own_requests if request.outcome is RequestOutcome.ANSWERED]
+        latencies = baseline.get(recipient) or [request.ended_at - request.sent_at for request in answered]
+        normal_latency, next_answer_time = min(latencies, default=0.0), end_time
+        for request in reversed(own_requests):
+            if request.outcome is RequestOutcome.ANSWERED:
+                next_answer_time = min(next_answer_time, request.ended_at)
+            due_time = max(request.sent_at + normal_latency, warm_up_end)
+            longest_stall = max(longest_stall, (due_time, next_answer_time - due_time), key=lambda stall: stall[1])
+    return longest_stall
+
+
+def _find_longest_stall(requests: Sequence[Request], warm_up_end: float, end_time: float) -> tuple[float, float]:
     """Return the start time and the duration of a workload's longest wait for an answer, ignoring the warm-up.
 
     A wait begins when a request is sent, and normally ends with that request's answer. If the request is never
-    answered, the wait ends when its recipient, such as an actor, next answers another request. For an HTTP workload
-    (``is_service``), the recipient's next answer always ends the wait, whichever request it belongs to.
+    answered, the wait ends when its recipient, such as an actor, next answers another request.
     """
     answer_times_by_recipient: dict[str, list[float]] = defaultdict(list)
     for request in sorted(requests, key=lambda request: request.ended_at):
@@ -110,7 +139,7 @@ def _find_longest_stall(
     longest_wait = end_time, 0.0
     for request in requests:
         wait_end = request.ended_at
-        if is_service or request.outcome is not RequestOutcome.ANSWERED:
+        if request.outcome is not RequestOutcome.ANSWERED:
             answer_times = answer_times_by_recipient[request.recipient]
             next_answer_index = bisect_left(answer_times, request.sent_at)
             wait_end = answer_times[next_answer_index] if next_answer_index < len(answer_times) else end_time

@@ -22,6 +22,7 @@ NODE_ACTIVITY_EVENT, WARM_UP_ENDED_EVENT, TEST_BEGAN_EVENT = "ran", "warm", "tes
 REPLICAS_RESTORED_EVENT, REPLICAS_MISSING_EVENT = "replicas returned", "replicas missing"
 READ_BACK_EVENT, CHECK_FAILED_EVENT = "read back", "check failed"
 UPGRADE_BEGAN_EVENT, UPGRADE_ENDED_EVENT = "upgrade began", "upgrade ended"
+BASELINE_EVENT, FINAL_CHECK_EVENT, WRITES_IN_REPLICAS_EVENT = "baseline", "final check", "writes in replicas"
 
 
 class RequestOutcome(StrEnum):
@@ -68,6 +69,7 @@ class Request:
     executions: tuple[Execution, ...] = ()
     upgrade_expected_and_actual: tuple[str, ...] = ()
     """The expected and the actual answer for the upgraded service. Empty if both versions should answer alike."""
+    is_write: bool = False
 
     @property
     def has_timed_out(self) -> bool:
@@ -80,17 +82,35 @@ class WriteRecord:
     """A write request with a unique value, and the result of reading that value back later.
 
     ``copy_count`` is the number of stored copies. If the read failed, ``copy_count`` is None and ``error`` gives the
-    reason.
+    reason. ``duplicate_blind_spot`` says why the read would not have shown a second copy.
     """
 
     request: Request
     unique_value: str
     copy_count: int | None
     error: str = ""
+    duplicate_blind_spot: str = ""
+    was_read_by_new_replicas: bool = False
 
     @property
     def is_acknowledged(self) -> bool:
         return self.request.outcome is RequestOutcome.ANSWERED
+
+
+@dataclass(frozen=True)
+class FinalCheck:
+    """The result of the requests that a service got after its traffic had ended.
+
+    ``problem`` describes the answer that failed the check. ``data_rows`` is the number of rows in all data files.
+    """
+
+    asked: int = 0
+    answered: int = 0
+    problem: str = ""
+    has_timed_out: bool = False
+    fastest_seconds: float = 0.0
+    sent_data_rows: int = 0
+    data_rows: int = 0
 
 
 @dataclass(frozen=True)
@@ -124,7 +144,7 @@ class History:
     node_activity_times: tuple[tuple[str, float], ...] = ()
     """The ``(node, time)`` pairs that record when a node was found to have run tasks or actors."""
     http_workload_names: frozenset[str] = frozenset()
-    """The names of the workloads that send HTTP requests. For these, an answer to any request ends a stall."""
+    """The names of the workloads that send HTTP requests. For these, an answer to a later request ends a stall."""
     replicas_restored_at: float | None = None
     """When the service had all replicas again. Infinite if they never returned; None if there is no service."""
     warm_up_end_time: float | None = None
@@ -135,6 +155,16 @@ class History:
     """The failure messages of additional checks, such as a user's command."""
     upgrade_start_time: float = math.inf
     upgrade_end_time: float = math.inf
+    baseline_latencies: dict[str, list[float]] = field(default_factory=dict)
+    """The seconds that a service took for each request without faults, by recipient."""
+    final_check: FinalCheck | None = None
+    keeps_writes_in_replicas: bool = False
+    """Whether the service forgets its writes with its replicas, even without faults."""
+
+    @property
+    def was_disturbed(self) -> bool:
+        """Whether a fault or an upgrade happened during the run."""
+        return bool(self.faults) or self.upgrade_start_time < math.inf
 
     @property
     def reference_time(self) -> float:
@@ -162,6 +192,15 @@ def make_promises_event(timestamp: float, promises: Iterable[object]) -> Event:
 def make_replay_event(timestamp: float, robot_arguments: Iterable[object]) -> Event:
     """Create an event that stores the Robot test arguments needed to reproduce this run."""
     return Event(timestamp, "row", "", {"cells": [str(cell) for cell in robot_arguments]})
+
+
+def make_baseline_event(timestamp: float, baseline: History) -> Event:
+    """Create a history event that holds the latencies of a service's run without faults."""
+    latencies: dict[str, list[float]] = defaultdict(list)
+    for request in baseline.requests:
+        if request.outcome is RequestOutcome.ANSWERED:
+            latencies[request.recipient].append(round(request.ended_at - request.sent_at, 4))
+    return Event(timestamp, BASELINE_EVENT, "", {"latencies": dict(latencies)})
 
 
 def write_history(path: Path, events: Iterable[Event]) -> None:
@@ -210,9 +249,8 @@ def build_history(events: Sequence[Event]) -> History:
         )
         for start_event in start_events
     )
-    read_back_by_request_id = {
-        event.details["request"]: event.details for event in events if event.name == READ_BACK_EVENT
-    }
+    details_by_event_name = {event.name: event.details for event in events}
+    final_check = details_by_event_name.get(FINAL_CHECK_EVENT)
     return History(
         requests,
         _collect_actor_lifetimes(events),
@@ -236,17 +274,34 @@ def build_history(events: Sequence[Event]) -> History:
         else last_time_by_event_name.get(REPLICAS_RESTORED_EVENT),
         warm_up_end_time=last_time_by_event_name.get(WARM_UP_ENDED_EVENT),
         test_start_time=last_time_by_event_name.get(TEST_BEGAN_EVENT),
-        writes=tuple(
-            WriteRecord(
-                write_request, read_back_result["unique"], read_back_result["copies"], read_back_result.get("error", "")
-            )
-            for write_request in requests
-            if (read_back_result := read_back_by_request_id.get(write_request.id))
-        ),
+        writes=_collect_writes(requests, events),
         failed_check_messages=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED_EVENT),
         upgrade_start_time=last_time_by_event_name.get(UPGRADE_BEGAN_EVENT, math.inf),
         upgrade_end_time=last_time_by_event_name.get(UPGRADE_ENDED_EVENT, math.inf),
+        baseline_latencies=details_by_event_name.get(BASELINE_EVENT, {}).get("latencies", {}),
+        final_check=FinalCheck(**final_check["result"]) if final_check else None,
+        keeps_writes_in_replicas=WRITES_IN_REPLICAS_EVENT in last_time_by_event_name,
     )
+
+
+def _collect_writes(requests: Sequence[Request], events: Iterable[Event]) -> tuple[WriteRecord, ...]:
+    """Return the writes that were read back. Of several reads of a write, the worst one counts."""
+    request_by_id = {request.id: request for request in requests}
+    reads: dict[str, list[WriteRecord]] = defaultdict(list)
+    for event in events:
+        if event.name == READ_BACK_EVENT and (request := request_by_id.get(event.details["request"])):
+            details = {"error": "", "blind_spot": "", "new_replicas": False, **event.details}
+            reads[request.id].append(
+                WriteRecord(
+                    request, *(details[key] for key in ("unique", "copies", "error", "blind_spot", "new_replicas"))
+                )
+            )
+
+    def rank_by_gravity(write: WriteRecord) -> tuple[bool, bool, int, bool]:
+        is_lost = write.is_acknowledged and write.copy_count == 0
+        return is_lost, write.copy_count is None, write.copy_count or 0, write.was_read_by_new_replicas != is_lost
+
+    return tuple(max(reads[request.id], key=rank_by_gravity) for request in requests if request.id in reads)
 
 
 def _build_request(
@@ -275,6 +330,7 @@ def _build_request(
         end_details.get("by_ray", False),
         tuple(executions_by_request_id[start_details["request"]]),
         tuple(end_details.get("upgraded", ())),
+        start_details.get("write", False),
     )
 
 

@@ -1,54 +1,75 @@
-"""Check a workload's request history for violations, collect evidence for each one, and compute statistics."""
+"""Decide from a workload's request history whether each promise held, was broken, or was not shown."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from sage_results.recording.findings import append_advice
-from sage_results.recording.verdict import InconclusiveError, WrongResultError
+from sage_results.recording.findings import LATENCY_PREFIX, PromiseState
 from sage_results.recording.work import WorkloadStatistics
-from SageLibrary.work.checks import INVARIANT_CHECKS, Violation, format_violation
+from SageLibrary.work import checks, recovery, writes
+from SageLibrary.work.checks import Violation, format_violation
 from SageLibrary.work.figures import compute_workload_statistics
 from SageLibrary.work.history import History, RequestOutcome
-from SageLibrary.work.promise import Promise
+from SageLibrary.work.promise import BE_RIGHT_PHRASE, Promise
+from SageLibrary.work.promise_results import (
+    PromiseResult,
+    describe_broken_promises,
+    raise_unless_held,
+    select_results,
+)
 
-MIN_ASSUMED_FAULT_SECONDS = 1.0
-"""The minimum time for which a fault is assumed to affect a workload, even if the fault is instantaneous."""
 MAX_REPORTED_VIOLATIONS = 3
 NODE_KILLING_FAULTS = {"power cut", "reboot", "reset", "kernel panic"}
 """The faults that kill every process on a node."""
+MEET_THE_FAULT_PHRASE = "meet the fault"
+KEEP_RUNNING_PHRASE, PASS_CHECKS_PHRASE, REPLICAS_RETURN_PHRASE = "keep running", "pass the checks", "replicas return"
+GRAVEST_PHRASES = (
+    *writes.WRITE_PROMISE_PHRASES,
+    KEEP_RUNNING_PHRASE,
+    BE_RIGHT_PHRASE,
+    PASS_CHECKS_PHRASE,
+    recovery.ANSWER_AGAIN_PHRASE,
+    REPLICAS_RETURN_PHRASE,
+)
+"""The promises whose failure lasts, gravest first. All others follow in the order of the row."""
+
+
+@dataclass(frozen=True)
+class _Check:
+    """The raw findings for one promise. Without ``counts``, a promise is reported only if it did not hold."""
+
+    phrase: str
+    violations: Sequence[Violation]
+    counts: str = ""
+    missing_evidence: str = ""
 
 
 @dataclass(frozen=True)
 class WorkloadEvaluation:
-    """The result of checking a workload's request history.
-
-    If the run was inconclusive, ``inconclusive_reason`` gives the reason.
-    """
+    """The result of checking a workload's request history. Results and violations are listed gravest first."""
 
     history: History
     workload_stats: list[WorkloadStatistics]
     violations: list[Violation]
-    inconclusive_reason: str
+    results: list[PromiseResult]
+
+    @property
+    def inconclusive_reason(self) -> str:
+        """The reason why the first promise was not shown, or an empty string if there is no such promise."""
+        return next((result.summary for result in select_results(self.results, PromiseState.NOT_SHOWN)), "")
 
     def raise_unless_passed(self, *advice: str) -> None:
-        """Raise AssertionError if any check failed, or InconclusiveError if the run tested nothing.
+        """Raise AssertionError if a promise was broken, or InconclusiveError if one was not shown.
 
         ``advice`` is appended to the failure message.
         """
-        message = append_advice(self.format_violations(), *advice)
-        if any(not violation.is_time_limit_violation for violation in self.violations):
-            raise WrongResultError(message)
-        if self.violations:
-            raise AssertionError(message)
-        if self.inconclusive_reason:
-            raise InconclusiveError(self.inconclusive_reason)
+        raise_unless_held(self.results, *advice, details=self._format_reproducer(), figures=self.format_latency())
 
     def format_summary(self) -> str:
         """Return a one-line summary with the verdict and each workload's request counts."""
-        verdict = (
-            f"{len(self.violations)} promises broken" if self.violations else self.inconclusive_reason or "as it should"
-        )
+        broken_count = len(select_results(self.results, PromiseState.BROKEN))
+        verdict = f"{broken_count} promises broken" if broken_count else self.inconclusive_reason or "as it should"
         workload_summaries = (
             f"{stats.name} {stats.answered} of {stats.asked} answered, longest wait {stats.stall:.1f} s"
             for stats in self.workload_stats
@@ -56,38 +77,89 @@ class WorkloadEvaluation:
         return "; ".join([verdict, *workload_summaries])
 
     def format_violations(self) -> str:
-        """Describe the first few violations with their evidence."""
-        violation_descriptions = [
-            format_violation(violation, self.history) for violation in self.violations[:MAX_REPORTED_VIOLATIONS]
-        ]
-        omitted_count = len(self.violations) - MAX_REPORTED_VIOLATIONS
-        reproducing_test_row = self.history.reproducing_test_row if self.violations else ""
-        return "\n".join(
-            [
-                *violation_descriptions,
-                *([f"and {omitted_count} more like these"] if omitted_count > 0 else []),
-                *([f"to reproduce it:\n    {reproducing_test_row}"] if reproducing_test_row else []),
-            ]
+        """Describe every broken promise with its evidence, or return an empty string if there is none."""
+        return describe_broken_promises(self.results) + self._format_reproducer() if self.violations else ""
+
+    def format_latency(self) -> str:
+        """Return a line for each workload that compares its latency with that without faults."""
+        return "".join(
+            f"\n{LATENCY_PREFIX}{f'{stats.name}: ' * (len(self.workload_stats) > 1)}{stats.latency}"
+            + (f"; without faults {stats.baseline_latency}" if stats.baseline_latency else "")
+            for stats in self.workload_stats
+            if stats.latency
         )
+
+    def _format_reproducer(self) -> str:
+        row = self.history.reproducing_test_row
+        return f"\nto reproduce it:\n    {row}" if row else ""
 
 
 def evaluate_history(history: History) -> WorkloadEvaluation:
-    """Check a request history against the built-in invariants and the requirements that the test specified."""
+    """Check a request history against the promises that always apply and those that the test specified."""
     workload_stats = [compute_workload_statistics(history, workload_name) for workload_name in history.start_times]
     for fault in history.faults:
         if fault.kind in NODE_KILLING_FAULTS and "head" in fault.targets:
             reason = f"'{fault.kind}' on the head ended the workload's own driver, which runs there; target a worker"
-            return WorkloadEvaluation(history, workload_stats, [], reason)
-    violations = [violation for check in INVARIANT_CHECKS for violation in check(history)]
-    promises = [Promise.parse(text) for text in history.promise_phrases]
-    for promise in promises:
-        violations += promise.find_violations(history, workload_stats)
-    inconclusive_reasons = [
-        _describe_workload_without_answers(history),
-        _describe_fault_that_missed_workload(history),
-        *(promise.get_unverifiable_reason(history) for promise in promises),
+            result = PromiseResult(MEET_THE_FAULT_PHRASE, PromiseState.NOT_SHOWN, reason)
+            return WorkloadEvaluation(history, workload_stats, [], [result])
+    all_checks = sorted(
+        _run_checks(history, workload_stats),
+        key=lambda check: (*GRAVEST_PHRASES, check.phrase).index(check.phrase),
+    )
+    example_count = MAX_REPORTED_VIOLATIONS if sum(bool(check.violations) for check in all_checks) == 1 else 1
+    results = [
+        _decide(check, history, example_count)
+        for check in all_checks
+        if check.violations or check.counts or check.missing_evidence
     ]
-    return WorkloadEvaluation(history, workload_stats, violations, next(filter(None, inconclusive_reasons), ""))
+    if reason := _describe_workload_without_answers(history) or _describe_fault_that_missed_workload(history):
+        # A promise that met no fault has not held under one.
+        untested = PromiseResult(MEET_THE_FAULT_PHRASE, PromiseState.NOT_SHOWN, reason)
+        results = [untested, *(result for result in results if result.state is not PromiseState.HELD)]
+    violations = [violation for check in all_checks for violation in check.violations]
+    return WorkloadEvaluation(history, workload_stats, violations, results)
+
+
+def _run_checks(history: History, workload_stats: Sequence[WorkloadStatistics]) -> Iterator[_Check]:
+    promises = list(dict.fromkeys(map(Promise.parse, history.promise_phrases)))
+    for promise in promises:
+        yield _Check(
+            promise.phrase,
+            promise.find_violations(history, workload_stats),
+            promise.describe_counts(history, workload_stats),
+            promise.get_unverifiable_reason(history),
+        )
+    if (be_right := Promise(BE_RIGHT_PHRASE)) not in promises:
+        counts = "" if be_right.get_unverifiable_reason(history) else be_right.describe_counts(history, workload_stats)
+        yield _Check(BE_RIGHT_PHRASE, be_right.find_violations(history, workload_stats), counts)
+    if all(promise.max_replica_recovery_time is None for promise in promises):
+        yield _Check(REPLICAS_RETURN_PHRASE, list(checks.find_missing_replicas(history)))
+    yield _Check(KEEP_RUNNING_PHRASE, list(checks.find_early_exits(history)))
+    yield _Check(PASS_CHECKS_PHRASE, list(checks.find_reported_check_failures(history)))
+    if history.http_workload_names:
+        violations = list(recovery.find_lasting_failures(history))
+        yield _Check(recovery.ANSWER_AGAIN_PHRASE, violations, recovery.describe_recovery(history))
+
+
+def _decide(check: _Check, history: History, example_count: int) -> PromiseResult:
+    violations = check.violations
+    if not violations:
+        state = PromiseState.NOT_SHOWN if check.missing_evidence else PromiseState.HELD
+        return PromiseResult(check.phrase, state, check.missing_evidence or check.counts)
+    is_per_request = bool(check.counts) and all(one.requests and not one.stall for one in violations)
+    examples = violations[: example_count if is_per_request else MAX_REPORTED_VIOLATIONS]
+    evidence = [format_violation(violation, history) for violation in examples]
+    if omitted_count := len(violations) - len(examples):
+        evidence.append(f"and {omitted_count} more like these")
+    first_lines = (violation.message.partition("\n")[0].removesuffix(":") for violation in examples)
+    return PromiseResult(
+        check.phrase,
+        PromiseState.BROKEN,
+        check.counts if is_per_request else "; ".join(first_lines),
+        "\n".join(evidence),
+        tuple(violation.advice for violation in violations if violation.advice),
+        all(violation.is_time_limit_violation for violation in violations),
+    )
 
 
 def _describe_workload_without_answers(history: History) -> str:
@@ -108,10 +180,7 @@ def _describe_fault_that_missed_workload(history: History) -> str:
     For example, the fault may have hit a node that the workload had not used.
     """
     for fault in history.faults:
-        fault_end_time = max(fault.healed or fault.injected, fault.injected + MIN_ASSUMED_FAULT_SECONDS)
-        if not any(
-            request.sent_at <= fault_end_time and request.ended_at >= fault.injected for request in history.requests
-        ):
+        if not any(checks.did_request_meet_fault(request, fault) for request in history.requests):
             return f"no request ran while '{fault.kind}' lasted"
         if fault.injected > history.upgrade_end_time:
             return f"the upgrade had ended before '{fault.kind}' was injected; choose an earlier moment with when="

@@ -15,9 +15,17 @@ from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work import writes
-from SageLibrary.work.checks import Stall, Violation, is_answered_by_counter_actor
-from SageLibrary.work.history import History, RequestOutcome
+from SageLibrary.work.checks import (
+    CORRECTNESS_CHECKS,
+    Stall,
+    Violation,
+    find_missing_replicas,
+    find_wrong_answers,
+    is_answered_by_counter_actor,
+)
+from SageLibrary.work.history import History, Request, RequestOutcome
 
+BE_RIGHT_PHRASE = "be right"
 MAX_STALL_PHRASE = "stall at most"
 MIN_ANSWERED_PERCENT_PHRASE = "answer at least"
 MAX_LATENCY_PHRASE = "p99 at most"
@@ -26,13 +34,9 @@ PERCENT_PATTERN = r"(100|\d\d?(?:\.\d+)?)"
 HistoryCheck = Callable[[History], Iterable[Violation]]
 
 
-def noop_check(_: History) -> Iterable[Violation]:
-    """Return no violations.
-
-    The promise ``be right`` (no wrong answers) uses this check. It needs no check of its own, because
-    `checks.INVARIANT_CHECKS` already detect wrong answers in every workload.
-    """
-    return ()
+def find_incorrect_results(history: History) -> Iterable[Violation]:
+    """Check that no answer was wrong, and that nothing ran more often than it may."""
+    return (violation for check in CORRECTNESS_CHECKS for violation in check(history))
 
 
 def find_lost_requests(history: History) -> Iterable[Violation]:
@@ -63,11 +67,12 @@ def find_hangs_and_non_ray_errors(history: History) -> Iterable[Violation]:
 
 
 CHECK_BY_PROMISE_PHRASE: dict[str, HistoryCheck] = {
-    "be right": noop_check,
+    BE_RIGHT_PHRASE: find_incorrect_results,
     "lose nothing": find_lost_requests,
     "fail as documented": find_hangs_and_non_ray_errors,
     writes.LOSE_NO_WRITE_PHRASE: writes.find_lost_writes,
     writes.DUPLICATE_NO_WRITE_PHRASE: writes.find_duplicate_writes,
+    writes.SHOW_NO_DUPLICATE_PHRASE: writes.find_duplicate_writes,
 }
 
 
@@ -77,7 +82,7 @@ class Promise:
 
     Write it as ``be right``, ``lose nothing``, ``fail as documented``, ``stall at most 10 s``,
     ``answer at least 99 %``, ``p99 at most 500 ms`` (any percentile of the latency), ``replicas return within 60 s``,
-    ``lose no write``, or ``duplicate no write``.
+    ``lose no write``, ``duplicate no write``, or ``show no duplicate``.
     """
 
     phrase: str
@@ -138,20 +143,61 @@ class Promise:
     def get_unverifiable_reason(self, history: History) -> str:
         """Explain why ``history`` lacks the data to check this requirement. Return "" if it can be checked."""
         requests = history.requests
-        if self.phrase in writes.WRITE_PROMISE_PHRASES and (reason := writes.explain_why_unverifiable(history)):
+        if self.phrase in writes.WRITE_PROMISE_PHRASES and (
+            reason := writes.explain_why_unverifiable(history, self.phrase)
+        ):
             return f"'{self}' {reason}"
         if self.phrase == "lose nothing" and not any(request.is_retryable for request in requests):
             return (
                 f"'{self}' applies to no request: Ray may execute none of them again; "
                 f"use '{MIN_ANSWERED_PERCENT_PHRASE} 100 %'"
             )
-        if self.phrase == "be right" and not any(
-            request.expected_answer is not None or is_answered_by_counter_actor(request) for request in requests
-        ):
-            return f"'{self}' has nothing to compare: no request names its right answer"
+        if self.phrase == BE_RIGHT_PHRASE and not _list_compared_requests(history):
+            return f"'{self}' has nothing to compare: no answered request names its right answer"
         if self.max_replica_recovery_time is not None and history.replicas_restored_at is None:
             return f"'{self}' applies only to a Ray Serve application"
         return ""
+
+    def describe_counts(self, history: History, workload_stats: Sequence[WorkloadStatistics]) -> str:
+        """Describe what was measured for this requirement, whether it held or not."""
+        if self.max_latency is not None:
+            percentiles = (_compute_latency_percentile(history, name, self.percent) for name in history.start_times)
+            seconds, count = max(percentiles, default=(0.0, 0))
+            return f"p{self.percent:g} of {count} requests was {seconds:.3f} s"
+        if self.max_replica_recovery_time is not None:
+            return f"the replicas returned after {max(_compute_replica_recovery_seconds(history), 0):.1f} s"
+        if self.max_stall_duration is not None:
+            return f"the longest stall was {max((stats.stall for stats in workload_stats), default=0):.1f} s"
+        if self.phrase in writes.WRITE_PROMISE_PHRASES:
+            is_about_loss = self.phrase == writes.LOSE_NO_WRITE_PHRASE
+            return (writes.describe_stored_writes if is_about_loss else writes.describe_single_copies)(history)
+        return self._count_requests(history)
+
+    def _count_requests(self, history: History) -> str:
+        if self.phrase == BE_RIGHT_PHRASE:
+            wrong_count = len(list(find_wrong_answers(history)))
+            other_count = len(list(find_incorrect_results(history))) - wrong_count
+            others = f", and {other_count} executions were forbidden or lost" * bool(other_count)
+            return f"{wrong_count} of {len(_list_compared_requests(history))} compared answers were wrong{others}"
+        if self.phrase == "fail as documented":
+            count = len(list(find_hangs_and_non_ray_errors(history)))
+            return f"{count} of {len(history.requests)} requests ended without an answer or a Ray error"
+        requests = [request for request in history.requests if request.is_retryable or self.percent]
+        answered_count = sum(request.outcome is RequestOutcome.ANSWERED for request in requests)
+        return f"{answered_count} of {len(requests)} requests were answered"
+
+
+def _list_compared_requests(history: History) -> list[Request]:
+    return [
+        request
+        for request in history.requests
+        if request.outcome is RequestOutcome.ANSWERED
+        and (
+            request.expected_answer is not None
+            or request.upgrade_expected_and_actual
+            or is_answered_by_counter_actor(request)
+        )
+    ]
 
 
 def _find_success_rate_violations(
@@ -198,47 +244,44 @@ def _find_stall_violations(
             )
 
 
-def _find_latency_violations(history: History, percentile: float, limit_seconds: float) -> Iterator[Violation]:
-    """Check that a latency percentile is within ``limit_seconds``.
+def _compute_latency_percentile(history: History, workload_name: str, percentile: float) -> tuple[float, int]:
+    """Return a latency percentile after the warm-up, and the number of requests behind it.
 
     The percentile is computed with the nearest-rank method. An unanswered request counts as infinitely slow.
     """
+    requests = history.get_requests(workload_name)
+    latencies = sorted(
+        request.ended_at - request.sent_at if request.outcome is RequestOutcome.ANSWERED else math.inf
+        for request in [one for one in requests if one.sent_at >= (history.warm_up_end_time or 0.0)] or requests
+    )
+    return latencies[math.ceil(len(latencies) * percentile / 100) - 1] if latencies else 0.0, len(latencies)
+
+
+def _find_latency_violations(history: History, percentile: float, limit_seconds: float) -> Iterator[Violation]:
     for workload_name in history.start_times:
-        measured_requests = [
-            request
-            for request in history.get_requests(workload_name)
-            if request.sent_at >= (history.warm_up_end_time or 0.0)
-        ] or history.get_requests(workload_name)
-        latencies = sorted(
-            request.ended_at - request.sent_at if request.outcome is RequestOutcome.ANSWERED else math.inf
-            for request in measured_requests
-        )
-        percentile_latency = latencies[math.ceil(len(latencies) * percentile / 100) - 1] if latencies else 0.0
+        percentile_latency, request_count = _compute_latency_percentile(history, workload_name, percentile)
         if percentile_latency > limit_seconds:
             latency_text = (
                 f"{percentile_latency:.3f} s" if math.isfinite(percentile_latency) else "a request without an answer"
             )
             message = (
-                f"p{percentile:g} of {len(latencies)} requests to {workload_name} was {latency_text}, "
+                f"p{percentile:g} of {request_count} requests to {workload_name} was {latency_text}, "
                 f"should be {limit_seconds:g} s at most"
             )
             yield Violation(message, is_time_limit_violation=math.isfinite(percentile_latency))
 
 
-def _find_replica_recovery_violations(history: History, limit_seconds: float) -> Iterator[Violation]:
-    """Check that a service's replicas were restored within ``limit_seconds`` seconds after the last fault ended.
+def _compute_replica_recovery_seconds(history: History) -> float:
+    """Return the seconds from the end of the last fault until a service had all replicas, or 0 without a fault."""
+    healed_at = max((fault.healed or fault.injected for fault in history.faults), default=None)
+    return (
+        0.0 if healed_at is None or history.replicas_restored_at is None else history.replicas_restored_at - healed_at
+    )
 
-    Replicas that are never restored are ignored here, because `checks.find_missing_replicas` reports them.
-    """
-    restored_at = history.replicas_restored_at
-    last_fault_healed_at = max((fault.healed or fault.injected for fault in history.faults), default=None)
-    if (
-        restored_at is not None
-        and last_fault_healed_at is not None
-        and limit_seconds < restored_at - last_fault_healed_at < math.inf
-    ):
-        message = (
-            f"the replicas returned {restored_at - last_fault_healed_at:.1f} s after the fault, "
-            f"should be within {limit_seconds:g} s"
-        )
+
+def _find_replica_recovery_violations(history: History, limit_seconds: float) -> Iterator[Violation]:
+    """Check that a service's replicas were restored within ``limit_seconds`` seconds after the last fault ended."""
+    yield from find_missing_replicas(history)
+    if limit_seconds < (seconds := _compute_replica_recovery_seconds(history)) < math.inf:
+        message = f"the replicas returned {seconds:.1f} s after the fault, should be within {limit_seconds:g} s"
         yield Violation(message, is_time_limit_violation=True)

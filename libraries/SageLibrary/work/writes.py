@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from sage_results.recording.findings import append_advice
-from SageLibrary.work.checks import MAX_LISTED_REQUESTS, Violation
+from SageLibrary.work.checks import MAX_LISTED_REQUESTS, Violation, did_request_meet_fault
 from SageLibrary.work.history import History, WriteRecord
 
 LOSE_NO_WRITE_PHRASE, DUPLICATE_NO_WRITE_PHRASE = "lose no write", "duplicate no write"
-WRITE_PROMISE_PHRASES = (LOSE_NO_WRITE_PHRASE, DUPLICATE_NO_WRITE_PHRASE)
+SHOW_NO_DUPLICATE_PHRASE = "show no duplicate"
+"""Like ``duplicate no write``, but it also holds if the read cannot show duplicates."""
+WRITE_PROMISE_PHRASES = (LOSE_NO_WRITE_PHRASE, DUPLICATE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE)
+DUPLICATE_READ_BACK_ADVICE = "read back a list, or a search for {{unique}}, that has one record per write"
 DURABILITY_ADVICE = "acknowledge a write only after it is committed to durable storage"
 IDEMPOTENCY_ADVICE = (
     "make the write idempotent, for example with a unique key: an attempt that timed out may have succeeded"
@@ -21,7 +23,7 @@ def find_lost_writes(history: History) -> Iterator[Violation]:
     acknowledged_writes = [write for write in history.writes if write.is_acknowledged]
     if missing_writes := [write for write in acknowledged_writes if write.copy_count == 0]:
         heading = f"lost {len(missing_writes)} of {len(acknowledged_writes)} acknowledged writes"
-        yield Violation(append_advice(_format_writes(heading, missing_writes, history), DURABILITY_ADVICE))
+        yield Violation(_format_writes(heading, missing_writes, history), advice=DURABILITY_ADVICE)
     if writes_with_read_errors := [write for write in acknowledged_writes if write.copy_count is None]:
         heading = (
             f"could not read {len(writes_with_read_errors)} of {len(acknowledged_writes)} "
@@ -34,15 +36,46 @@ def find_duplicate_writes(history: History) -> Iterator[Violation]:
     """Yield a violation for each write that is stored twice, whether or not it was acknowledged."""
     if duplicates := [write for write in history.writes if (write.copy_count or 0) > 1]:
         heading = f"duplicated {len(duplicates)} of {len(history.writes)} writes"
-        yield Violation(append_advice(_format_writes(heading, duplicates, history), IDEMPOTENCY_ADVICE))
+        yield Violation(_format_writes(heading, duplicates, history), advice=IDEMPOTENCY_ADVICE)
 
 
-def explain_why_unverifiable(history: History) -> str:
-    """Return the reason why the writes in a history cannot be verified, or an empty string if they can."""
+def explain_why_unverifiable(history: History, phrase: str) -> str:
+    """Return the reason why a promise about writes cannot be verified, or an empty string if it can."""
     if not any(write.is_acknowledged for write in history.writes):
         return "applies to no acknowledged write: give a service's request read_back=, or a higher weight"
-    read_back_errors = (write.error for write in history.writes if write.copy_count is None)
-    return next((f"cannot be checked: reading a write back ended with {error}" for error in read_back_errors), "")
+    for write in history.writes:
+        if write.copy_count is None and (phrase != LOSE_NO_WRITE_PHRASE or write.is_acknowledged):
+            return f"cannot be checked: reading a write back ended with {write.error}"
+    if phrase == DUPLICATE_NO_WRITE_PHRASE and (blind_spot := _find_duplicate_blind_spot(history)):
+        return f"cannot be checked: {blind_spot}; {DUPLICATE_READ_BACK_ADVICE}"
+    sent_writes = [*(write.request for write in history.writes), *(one for one in history.requests if one.is_write)]
+    for fault in history.faults:
+        if not any(did_request_meet_fault(request, fault) for request in sent_writes):
+            return f"was not tested: no write ran while '{fault.kind}' lasted; give writes a higher weight or rate="
+    return ""
+
+
+def _find_duplicate_blind_spot(history: History) -> str:
+    """Return why no write's duplicate would have been seen, or an empty string if some would have been."""
+    blind_spots = [write.duplicate_blind_spot for write in history.writes]
+    return blind_spots[0] if blind_spots and all(blind_spots) else ""
+
+
+def describe_stored_writes(history: History) -> str:
+    """Describe the reads that show that no write was lost."""
+    if history.keeps_writes_in_replicas:
+        return f"{summarize_writes(history.writes)}, but they live only as long as their replicas"
+    is_read_anew = any(write.was_read_by_new_replicas for write in history.writes)
+    return summarize_writes(history.writes) + " (also by new replicas)" * is_read_anew
+
+
+def describe_single_copies(history: History) -> str:
+    """Describe the reads that show that no write was duplicated."""
+    if blind_spot := _find_duplicate_blind_spot(history):
+        return f"none seen, and none could be: {blind_spot}"
+    visible_count = sum(not write.duplicate_blind_spot for write in history.writes)
+    unseen_count = len(history.writes) - visible_count
+    return f"none of {visible_count} writes stored twice" + f"; {unseen_count} more cannot show it" * bool(unseen_count)
 
 
 def summarize_writes(writes: Sequence[WriteRecord]) -> str:
@@ -80,6 +113,8 @@ def _describe_write(write: WriteRecord, history: History) -> str:
     send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {before_or_after} {reference_event_text}"
     outcome = "acknowledged" if write.is_acknowledged else f"failed with {request.error_type}"
     copies_note = f", stored {write.copy_count} times" if write.copy_count else ""
+    if write.copy_count == 0 and write.was_read_by_new_replicas:
+        copies_note = ", unknown to new replicas"
     return (
         f"{request.id}, value {write.unique_value}: sent {send_time_text}, "
         f"{outcome} in {request.ended_at - request.sent_at:.2f} s{copies_note}"

@@ -83,6 +83,11 @@ class FaultTimings:
         return max(known_repair_times) if known_repair_times and len(known_repair_times) == len(repair_times) else None
 
     @property
+    def needed_repair(self) -> bool:
+        """Whether a repair was decided, or nodes without a supervisor were still unhealthy when the fault ended."""
+        return self.decided is not None or (self.fault.is_unsupervised and bool(self.repaired_after))
+
+    @property
     def quarantined(self) -> float | None:
         """Return the seconds from injection until a target node was first quarantined, or None if none was."""
         return min(

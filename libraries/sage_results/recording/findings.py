@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from enum import StrEnum
 from typing import Self
 
 from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
@@ -19,7 +20,7 @@ from sage_results.recording.verdict import INTERRUPTED_MESSAGE, TEST_NOT_RUN_PAT
 APPLICATION_NAME_METADATA_KEY = "Application"
 """The suite metadata key that names the user's application. It is set only for suites that test one application."""
 ADVICE_PREFIX, HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX = "  -> ", "hit: ", "not hit: "
-FAULT_SEARCH_LINE_PREFIX = "search: "
+FAULT_SEARCH_LINE_PREFIX, LATENCY_PREFIX = "search: ", "latency: "
 ROBOT_ONLY_ADVICE_PHRASE = " with 'Set Worker Resources And Labels'"
 SETUP_FAILURE_TITLE = "Without Faults"
 SETUP_FAILURE_PREFIX = "Parent suite setup failed:"
@@ -40,6 +41,18 @@ _CLI_OPTION_BY_ARGUMENT_NAME = {
 _KEYWORD_ARGUMENT_PATTERN = re.compile(rf"(?<![\w.(-])({'|'.join(map(re.escape, _CLI_OPTION_BY_ARGUMENT_NAME))})=(\w?)")
 
 
+class PromiseState(StrEnum):
+    """The result of checking one promise, from the worst to the best. Each begins a line of a test's message."""
+
+    BROKEN = "broken"
+    NOT_SHOWN = "not shown"
+    HELD = "held"
+
+
+_PROMISE_LINE_PREFIXES = tuple(f"{state}: " for state in PromiseState)
+_COVERAGE_LINE_PREFIXES = (LATENCY_PREFIX, HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, FAULT_SEARCH_LINE_PREFIX)
+
+
 def append_advice(message: str, *advice: str) -> str:
     """Append each piece of advice to a message on a separate line, skipping duplicates."""
     return message + "".join(f"\n{ADVICE_PREFIX}{hint}" for hint in dict.fromkeys(advice) if hint not in message)
@@ -56,6 +69,8 @@ class Finding:
     details: tuple[str, ...] = ()
     coverage: tuple[str, ...] = ()
     advice: tuple[str, ...] = ()
+    promises: tuple[tuple[PromiseState, str], ...] = ()
+    """The state of each promise, and its phrase followed by its counts."""
 
     @classmethod
     def from_test_result(cls, test_index: int, name: str, outcome: Outcome, message: str) -> Self:
@@ -77,14 +92,12 @@ class Finding:
         fault_coverage_lines = [
             line.strip().removeprefix(FAULT_SEARCH_LINE_PREFIX)
             for line in remaining_lines
-            if line.lstrip().startswith((HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, FAULT_SEARCH_LINE_PREFIX))
+            if line.lstrip().startswith(_COVERAGE_LINE_PREFIXES)
         ]
         details = [
             line
             for line in remaining_lines
-            if not line.lstrip().startswith(
-                (HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, FAULT_SEARCH_LINE_PREFIX, ADVICE_PREFIX.lstrip())
-            )
+            if not line.lstrip().startswith((*_COVERAGE_LINE_PREFIXES, *_PROMISE_LINE_PREFIXES, ADVICE_PREFIX.lstrip()))
         ]
         return cls(
             test_index,
@@ -94,6 +107,11 @@ class Finding:
             tuple(details[-MAX_DETAIL_LINES:] if is_setup_failure else details[: fault_effect.endswith(":")]),
             tuple(map(_capitalize_and_punctuate, fault_coverage_lines)),
             tuple(_capitalize_and_punctuate(rewrite_arguments_as_cli_options(hint)) for hint in advice),
+            tuple(
+                (PromiseState(line.partition(": ")[0]), rewrite_arguments_as_cli_options(line.partition(": ")[2]))
+                for line in remaining_lines
+                if line.startswith(_PROMISE_LINE_PREFIXES)
+            ),
         )
 
 

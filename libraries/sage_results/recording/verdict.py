@@ -46,6 +46,12 @@ class WrongResultError(AssertionError):
     ROBOT_SUPPRESS_NAME = True
 
 
+class DeadlineError(AssertionError):
+    """Raised when a time limit is missed. Unlike a wrong result, an overloaded machine can be the cause."""
+
+    ROBOT_SUPPRESS_NAME = True
+
+
 OUTCOME_BY_ERROR_TYPE = {InfraError.__name__: Outcome.INFRA, InconclusiveError.__name__: Outcome.INCONCLUSIVE}
 UNSUCCESSFUL_OUTCOMES = (Outcome.FAILED, Outcome.INFRA, Outcome.INCONCLUSIVE)
 """The unsuccessful outcomes, most severe first."""
@@ -58,7 +64,7 @@ OUTCOME_EXPLANATIONS = {
     Outcome.FLAKY: "all tests passed, some only on a rerun",
     Outcome.FAILED: "the cluster, its managers or the application did not behave as required",
     Outcome.INFRA: "the lab broke or was starved of CPU: this says nothing about the cluster",
-    Outcome.INCONCLUSIVE: "nothing was tested: a fault did not take effect or hit no work, or the run was stopped",
+    Outcome.INCONCLUSIVE: "too little was shown: a fault hit no work, a promise lacks evidence, or the run was stopped",
     Outcome.SKIPPED: "not run here; each test gives its reason",
 }
 

@@ -2,7 +2,33 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import math
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass
+from typing import Self
+
+
+@dataclass(frozen=True)
+class Latency:
+    """The median, the 99th percentile and the maximum of the seconds that answered requests took."""
+
+    p50: float
+    p99: float
+    slowest: float
+
+    @classmethod
+    def from_seconds(cls, latencies: Iterable[float]) -> Self | None:
+        """Compute the percentiles by the nearest-rank method. Return None if there are no latencies."""
+        ordered = sorted(latencies)
+        if not ordered:
+            return None
+        return cls(*(ordered[math.ceil(len(ordered) * percent / 100) - 1] for percent in (50, 99, 100)))
+
+    def __str__(self) -> str:
+        return ", ".join(
+            f"{name} {seconds * 1000:.0f} ms" if seconds < 1 else f"{name} {seconds:.1f} s"
+            for name, seconds in asdict(self).items()
+        )
 
 
 @dataclass(frozen=True)
@@ -19,6 +45,8 @@ class WorkloadStatistics:
       recovery. Each is None if there was no such period.
     - ``back``: the seconds from the fault until the rate permanently returned to 90 % of its earlier level.
     - ``met``: descriptions of the faults that occurred while the workload ran.
+    - ``latency``: that of the answers after the warm-up. ``baseline_latency`` is that of a service's run without
+      faults, or else of the requests that ended before the first fault.
     """
 
     name: str
@@ -37,3 +65,5 @@ class WorkloadStatistics:
     after: float | None = None
     back: float | None = None
     met: tuple[str, ...] = ()
+    latency: Latency | None = None
+    baseline_latency: Latency | None = None

@@ -257,7 +257,7 @@ def _build_stall_bar(workload: WorkloadStatistics, axis: TimeAxis) -> TimeSpanBa
         workload.stalled,
         workload.stalled + workload.stall,
         duration_text,
-        f"{workload.name}: longest wait {duration_text}",
+        f"{workload.name}: longest stall {duration_text}",
     )
 
 

@@ -181,7 +181,9 @@ def summarise_fault_timings(run: Run) -> list[TimingSummary]:
         (timings.noticed, timings.noticed_limit, timings.noticed_kept) for timings in timings_with_limits
     ]
     repair_measurements = [
-        (timings.repaired_after, timings.repaired_limit, timings.repaired_kept) for timings in timings_with_limits
+        (timings.repaired_after, timings.repaired_limit, timings.repaired_kept)
+        for timings in timings_with_limits
+        if timings.needed_repair
     ]
     return [
         *_build_timing_summary("Detected", detection_measurements),

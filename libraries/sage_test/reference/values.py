@@ -47,13 +47,15 @@ PROMISE_DESCRIPTIONS = {
     "fail as documented": "Every request ends with an answer or a Ray error.",
     MIN_ANSWERED_PERCENT_PHRASE: "This share of all requests gets an answer, whether Ray may retry them or "
     "not: 'answer at least 99.9 %'.",
-    MAX_STALL_PHRASE: "After the warm-up, no wait for an answer is longer than this: 'stall at most 10 s'.",
+    MAX_STALL_PHRASE: "After the warm-up, no wait for an answer is longer than this: 'stall at most 10 s'. A service "
+    "stalls while a request and all later ones are overdue.",
     MAX_LATENCY_PHRASE: "A limit for any latency percentile; failed requests count as the slowest: "
     "'p99 at most 500 ms'.",
     REPLICA_RECOVERY_PHRASE: "A service has all its replicas this soon after the fault ends: "
     "'replicas return within 60 s'.",
     "lose no write": "Every write that a service acknowledged can be read back afterwards.",
     "duplicate no write": "No write to a service is stored twice, whether it was acknowledged or not.",
+    "show no duplicate": "As 'duplicate no write', but it also holds if the read cannot show duplicates.",
     SAME_OUTPUT_PHRASE: "A job's driver prints the same lines as without faults.",
     FINISH_WITHIN_PHRASE: "A job takes at most this long, including the fault: 'finish within 60 s'.",
 }

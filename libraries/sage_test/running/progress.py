@@ -20,6 +20,7 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 from robot.output import Message  # type: ignore[import-untyped]  # it has no type hints
 from robot.output.console import BaseConsole  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_results.recording.verdict import Outcome, determine_test_outcome
 from sage_results.report.colours import get_state_colour
 from sage_test.running.durations import (
     estimate_duration,
@@ -156,8 +157,10 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         self._tracker.record_test_end(has_failed=result.failed)
         duration_seconds = time.monotonic() - self._test_start_time
         self._test_durations.append((duration_seconds, data.name))
+        outcome = determine_test_outcome(result.status, result.message)
+        label = outcome.upper() if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE} else result.status
         line = Text.assemble(
-            (f"{result.status:4}", TEXT_STYLE_BY_TEST_STATUS.get(result.status, "")),
+            (f"{label:4}", TEXT_STYLE_BY_TEST_STATUS.get(result.status, "")),
             f" {duration_seconds:6.1f} s  {data.name}",
         )
         self._print(line)

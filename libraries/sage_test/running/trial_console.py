@@ -75,10 +75,11 @@ class TrialProgress(Progress):
 def format_findings(findings: Sequence[Finding]) -> Iterator[str]:
     """Yield the lines of the final summary.
 
-    For each fault, the summary gives the test's outcome, the fault's effect, the components that it hit, and any
-    advice.
+    For each fault, the summary gives the test's outcome, the fault's effect, the result of each promise, the
+    components that the fault hit, and any advice.
     """
     for finding in findings:
         yield f"  {finding.name}: {finding.outcome.value}. {finding.effect}"
-        yield from (f"      {line}" for line in (*finding.details, *finding.coverage))
+        promise_lines = (f"{state}: {text}" for state, text in finding.promises)
+        yield from (f"      {line}" for line in (*finding.details, *promise_lines, *finding.coverage))
         yield from (f"    {ADVICE_PREFIX}{line}" for line in finding.advice)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
@@ -17,7 +18,7 @@ from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.spec.job import Job
 from SageLibrary.application.spec.service import Service
 from SageLibrary.arguments.vocabulary import normalise_name
-from SageLibrary.work.writes import LOSE_NO_WRITE_PHRASE, WRITE_PROMISE_PHRASES
+from SageLibrary.work.writes import LOSE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE, WRITE_PROMISE_PHRASES
 
 
 @dataclass(frozen=True)
@@ -155,7 +156,12 @@ class Trial:
         faults = self.options.faults
         availability = DEFAULT_SERVICE_GUARANTEES if self.application.is_service and not faults.should else ()
         return self.render_suite(
-            {row.name: row.to_robot_cells(self.guarantees, faults.check_commands, availability) for row in self.rows}
+            {
+                re.sub(r"^Job\b", self.application.kind.title(), row.name): row.to_robot_cells(
+                    self.guarantees, faults.check_commands, availability
+                )
+                for row in self.rows
+            }
         )
 
     def render_search(self, search: RandomFaultSearch) -> str:
@@ -212,8 +218,7 @@ def _choose_guarantees(definition: Job | Service, options: TrialOptions) -> tupl
         normalise_name(guarantee) in WRITE_PROMISE_PHRASES for guarantee in requested_guarantees
     ):
         return requested_guarantees
-    return (
-        (*requested_guarantees, LOSE_NO_WRITE_PHRASE)
-        if request_mix.may_miss_duplicate_writes
-        else requested_guarantees + WRITE_PROMISE_PHRASES
-    )
+    if request_mix.may_miss_duplicate_writes:
+        return (*requested_guarantees, LOSE_NO_WRITE_PHRASE)
+    # Only the running service shows whether a read returns a list, and the user has not asked for this promise.
+    return (*requested_guarantees, LOSE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE)

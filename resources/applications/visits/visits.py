@@ -2,7 +2,6 @@
 
 import os
 import time
-import uuid
 
 import ray
 import redis
@@ -24,6 +23,5 @@ def visit(key: str, number: int) -> None:
 
 
 ray.init()
-run = uuid.uuid4().hex  # Redis keeps the data of earlier runs
-ray.get([visit.remote(run, number) for number in range(VISITS)])
-print(f"{connect().scard(run)} visits")
+ray.get([visit.remote("visits", number) for number in range(VISITS)])
+print(f"{connect().scard('visits')} visits")

@@ -43,6 +43,50 @@ cache.touch()
 task = ray.remote(num_cpus=0.1, scheduling_strategy="SPREAD")(lambda: time.sleep(seconds))
 ray.get([task.remote() for _ in range(3)])
 """,
+    "remembers.py": """
+import os, pathlib, ray, subprocess, time
+ray.init(namespace="job")
+count = subprocess.check_output(["redis-cli", "-u", os.environ["REDIS_URL"], "incr", "runs"], text=True)
+Memory = ray.remote(num_cpus=0, resources={"node:__internal_head__": 0.01})(type("Memory", (), {}))
+ray.get(Memory.options(name="memory", lifetime="detached").remote().__ray_ready__.remote())
+task = ray.remote(num_cpus=0.1, scheduling_strategy="SPREAD")(lambda: time.sleep(6))
+ray.get([task.remote() for _ in range(3)])
+print("run", count)
+""",
+    "writes_once.py": """
+import pathlib, ray, time
+ray.init()
+task = ray.remote(num_cpus=0.1, scheduling_strategy="SPREAD")(lambda: time.sleep(6))
+ray.get([task.remote() for _ in range(3)])
+if not (result := pathlib.Path("/tmp/written-once")).exists():
+    result.write_text("42")
+""",
+    "nested.py": """
+import ray, time
+ray.init()
+child = ray.remote(num_cpus=0.1, scheduling_strategy="SPREAD")(lambda: time.sleep(3))
+@ray.remote(num_cpus=0.1)
+def parent():
+    for _ in range(4):
+        ray.get([child.remote() for _ in range(3)])
+ray.get([parent.options(scheduling_strategy="SPREAD").remote() for _ in range(3)])
+print("done")
+""",
+    "cached.py": """
+import os, subprocess
+from ray import serve
+@serve.deployment
+class Cached:
+    cache = set()
+    def __call__(self, request):
+        ref = request.url.path[1:]
+        command = ["redis-cli", "-u", os.environ["REDIS_URL"], "incr" if request.method == "POST" else "get", ref]
+        stored = subprocess.run(command, capture_output=True, text=True).stdout.strip()
+        if request.method == "POST":
+            self.cache.add(ref)
+        return [ref] if stored or ref in self.cache else []
+app = Cached.bind()
+""",
     "broken.py": "import absent_module",
 }
 JOBS = {
@@ -52,6 +96,8 @@ JOBS = {
     "Another Result": ("random_result.py    results=result.txt", "inconclusive", "two runs without faults differ"),
     "Does Not Start": ("broken.py", "failed", "ApplicationError: the job 'python broken.py' fails without any fault"),
     "Nothing Compared": ("random_result.py", "passed", "ended with status 0 (no result was compared)"),
+    "Stale Result File": ("writes_once.py    results=/tmp/written-once", "inconclusive", "wrote no result file"),
+    "Tasks Of A Retried Task": ("nested.py", "passed", "held: lose no work"),
     "Faster Than Its Baseline": ("slow_at_first.py", "passed", "raylet killed: ended with status 0"),
 }
 HEAD = f"""*** Settings ***
@@ -81,6 +127,25 @@ def test_a_job_gets_the_verdict_that_it_has_earned(run, job, outcome, message):
     found = run(f"Submit Job    ${{CURDIR}}/{job}", "Job Should Survive    raylet killed    the busiest worker    0 s")
     assert found[0] == outcome, found[1]
     assert message in found[1]
+
+
+def test_every_run_of_a_job_starts_from_the_same_state(run, tmp_path):
+    (tmp_path / "seed.txt").write_text("SET runs 41")
+    outcome, message = run(
+        "Start Dependency    redis    init=${CURDIR}/seed.txt",
+        "Submit Job    ${CURDIR}/remembers.py    expect=run 42",
+        "Job Should Survive    raylet killed    the busiest worker    0 s    same output",
+    )
+    assert outcome == "passed", message
+
+
+def test_a_cache_in_the_replica_hides_no_lost_write(run):
+    outcome, message = run(
+        "Start Dependency    redis",
+        "Serve Application    cached:app    working_dir=${CURDIR}    ask=POST /{{unique}}    read_back=/{{unique}}",
+        "Service Should Survive    dependency killed    dependency redis    1 s    lose no write",
+    )
+    assert (outcome, "unknown to new replicas" in message) == ("failed", True), message
 
 
 def test_a_service_that_does_not_start_is_reported_with_its_own_error(run, tmp_path):

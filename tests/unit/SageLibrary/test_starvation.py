@@ -9,7 +9,14 @@ from unittest.mock import MagicMock
 import pytest
 
 from sage_lab.machine import cgroups
-from sage_results.recording.verdict import ApplicationError, InfraError, Outcome, WrongResultError, explain_verdict
+from sage_results.recording.verdict import (
+    ApplicationError,
+    DeadlineError,
+    InfraError,
+    Outcome,
+    WrongResultError,
+    explain_verdict,
+)
 from SageLibrary.blame import reclassify_if_cpu_starved
 from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.observers.host_stall import StallMonitor
@@ -29,12 +36,13 @@ WRONG = [
     WrongResultError("tasks 3 was answered '8', should be '9'\ntasks stalled for 9.0 s"),
     ApplicationError("the job fails without any fault: TimeoutError"),
     AssertionError("the active workers were worker-1, should be worker-1, worker-2"),
+    AssertionError("the setting timeout was '3', should be '5'"),
 ]
 
 
 @pytest.mark.parametrize("message", LATE)
 def test_a_missed_deadline_is_infra_only_when_the_lab_lost_much_time(message):
-    error = AssertionError(message)
+    error = DeadlineError(message)
     assert isinstance(reclassify_if_cpu_starved(error, starved_seconds=50, elapsed_seconds=60), InfraError)
     assert reclassify_if_cpu_starved(error, starved_seconds=2.5, elapsed_seconds=60) is error
 
@@ -69,7 +77,7 @@ def test_an_application_that_does_not_start_is_not_blamed_on_the_managers():
 @pytest.mark.parametrize("promise", ["lose nothing", "fail as documented"])
 @pytest.mark.parametrize(
     ("request_error", "lost_seconds", "expected"),
-    [("", 50, InfraError), ("", 0, AssertionError), ("ValueError", 50, WrongResultError)],
+    [("", 50, InfraError), ("", 0, DeadlineError), ("ValueError", 50, WrongResultError)],
 )
 def test_starvation_during_a_workload_excuses_only_missing_answers(
     monkeypatch, promise, request_error, lost_seconds, expected
@@ -116,8 +124,8 @@ def test_a_polling_timeout_is_infra_under_starvation(monkeypatch, retried, suffi
     ("stall_seconds", "lost_seconds", "answer", "expected"),
     [
         (10.4, 2, 9, InfraError),
-        (10.4, 0.6, 9, AssertionError),  # the controller alone takes this much
-        (15, 3, 9, AssertionError),  # too long even without the starvation
+        (10.4, 0.6, 9, DeadlineError),  # the controller alone takes this much
+        (15, 3, 9, DeadlineError),  # too long even without the starvation
         (10.4, 2, 8, WrongResultError),
     ],
 )

@@ -37,3 +37,12 @@ def test_an_application_that_never_started_is_reported_once(tmp_path):
     (found,) = build_findings([(name, Outcome.FAILED, NO_START) for name in "AB"])
     assert (found.name, found.effect, found.details) == ("Without Faults", "It did not start:", ("KeyError: 1",))
     assert "Job Survives A Frozen Worker" not in page_of(NO_START, tmp_path).partition("</h3>")[0]
+
+
+def test_each_promise_is_listed_with_its_state(tmp_path):
+    message = (
+        "lost 2 writes; it stalled\nbroken: lose no write: lost 2 writes\nheld: be right: 0 of <9> wrong\nlatency: 1"
+    )
+    (found,) = build_findings([("A", Outcome.FAILED, message)])
+    assert found.promises == (("broken", "lose no write: lost 2 writes"), ("held", "be right: 0 of <9> wrong"))
+    assert "be right: 0 of &lt;9&gt; wrong" in page_of(message, tmp_path).partition("<h2")[0]

@@ -61,14 +61,14 @@ def test_picture_tables_and_log_count_from_the_start_of_the_test() -> None:
     """The test begins at 100, the work at 110, its stall at 111 and the fault at 120."""
     (stall,) = bars(timeline(recording()), "stall")
     assert place(stall) == (11, 1.5)
-    assert hints([stall]) == ["tasks: longest wait 1.50 s, 11.0 s to 12.5 s"]
+    assert hints([stall]) == ["tasks: longest stall 1.50 s, 11.0 s to 12.5 s"]
     rows = (
         Page(render_report(run_of(a_test(Outcome.FAILED)), [], NOWHERE)).rows
         + Page(render_workload_table(recording().work, 100)).rows
     )
-    assert [row[5] for row in rows if row[0] == "tasks"] == ["1.50 s from 11.0 s"] * 3
+    assert [row[6] for row in rows if row[0] == "tasks"] == ["1.50 s from 11.0 s"] * 3
     assert "1 raylet killed at 20.0 s" in [row[0] for row in rows]
-    assert Page(render_workload_table(recording().work)).rows[1][5] == "1.50 s"
+    assert Page(render_workload_table(recording().work)).rows[1][6] == "1.50 s"
 
 
 def test_work_that_never_waited_has_no_stall() -> None:
@@ -155,7 +155,7 @@ def test_the_table_has_the_times_what_was_asked_and_a_verdict_the_bad_first() ->
     assert rows == [
         ["isolated", "w1", "6.00 s of 5 s", dash, "0.00 s of 60.5 s", dash, "too late", "One"],
         ["raylet killed", "w1", "0.10 s of 0.2 s", dash, "0.00 s of 30 s", "11.0 s", "in time", "One"],
-        ["cpu hog", "w1", "0.10 s", dash, "0.00 s", dash, "", "One"],
+        ["cpu hog", "w1", "0.10 s", dash, "0.00 s", dash, "no limit", "One"],
     ]
 
 
@@ -184,11 +184,8 @@ def test_the_headline_says_it_in_one_line(tests: list[RecordedTest], green: Pass
 
 def test_only_faults_whose_tests_have_a_limit_count_in_the_figures() -> None:
     slow = a_test(of=recording(noticed=9, limits=None))
-    (detected, repaired) = summarise_fault_timings(
-        run_of(a_test(), a_test(of=recording(noticed=0.2, limits=(1, 45))), slow)
-    )
+    (detected,) = summarise_fault_timings(run_of(a_test(), a_test(of=recording(noticed=0.2, limits=(1, 45))), slow))
     assert (detected.median, detected.worst, detected.limits) == (pytest.approx(0.15), 0.2, (0.2, 1))
-    assert (repaired.worst, repaired.over_budget_count) == (0, 0)
     assert summarise_fault_timings(run_of(slow)) == []
 
 
@@ -222,3 +219,15 @@ def test_a_summary_has_counts_and_medians() -> None:
     summary = run.build_summary()
     assert (summary["tests"], summary["passed"], summary["faults"]) == (3, 3, 3)
     assert (summary["noticed"], summary["repaired"]) == (2, 10)
+
+
+def test_only_a_repair_has_a_repair_time():
+    test = a_test()
+    (timings,) = test.figures
+    repaired = replace(timings, nodes={"w1": replace(timings.nodes["w1"], decided=0.2)})
+    summaries = summarise_fault_timings(run_of(replace(test, figures=[repaired])))
+    assert [summary.label for summary in summaries] == ["Detected", "Repaired"]
+
+
+def test_faults_without_any_limit_have_no_verdict_column():
+    assert ">Verdict<" not in render_report(run_of(a_test(of=recording(limits=None))), [], NOWHERE)

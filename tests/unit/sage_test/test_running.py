@@ -174,7 +174,7 @@ def test_one_interruption_lets_robot_run_its_teardowns(tmp_path: Path) -> None:
     output, _ = process.communicate(timeout=30)
     assert (tmp_path / "torn_down").exists()
     assert process.returncode == 4, output
-    assert "verdict: INCONCLUSIVE: nothing was tested" in output
+    assert "verdict: INCONCLUSIVE: too little was shown" in output
 
 
 def test_a_robot_that_was_killed_proves_nothing(tmp_path: Path) -> None:

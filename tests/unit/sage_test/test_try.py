@@ -50,6 +50,7 @@ def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
     assert tried("serve.yaml --ask 'GET /a?b=1' --expect 42").exit_code == 0
     suite = running.TestSuite.from_file_system(tmp_path / "results/try/try.robot")
     assert len(suite.tests) == 7
+    assert all(test.name.startswith("Service Survives") for test in suite.tests)
     assert suite.tests[1].body[0].args[1:4] == ("each component", "0 s", "answer at least 95 %")
     assert ("head.num_cpus", "0") in [step.args for step in suite.resource.keywords[0].body]
 
@@ -61,7 +62,7 @@ def test_a_dependency_and_an_upgrade_get_rows(tried, tmp_path):
     done = tried(f"{SHOP} --upgrade orders/v2.yaml")
     assert done.exit_code == 0, done.output
     rows = [test.body[0].args for test in running.TestSuite.from_file_system(tmp_path / "results/try/try.robot").tests]
-    assert ("power cut", "dependency postgresql", "5 s", "lose no write", "duplicate no write") in rows
+    assert ("power cut", "dependency postgresql", "5 s", "lose no write", "show no duplicate") in rows
     assert (rows[-1][0], rows[-1][-1]) == ("no fault", "upgrade=orders/v2.yaml")
 
 

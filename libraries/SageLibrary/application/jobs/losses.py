@@ -10,10 +10,10 @@ from typing import Self
 
 from sage_results.recording.events import Event
 from SageLibrary.application.advice import (
-    LOST_ACTOR_ADVICE,
     LOST_TASK_ADVICE,
     LOST_TRIAL_ADVICE,
     UNRETRIED_EXCEPTION_ADVICE,
+    describe_lost_actors,
 )
 from SageLibrary.application.components import format_short_list, strip_locals_prefix
 
@@ -154,8 +154,8 @@ class OutcomeCounts:
         return +lost_call_counts
 
     def _get_advice_for_lost_calls(self, name: str) -> str:
-        if name.rpartition(".")[0] in {*self.dead_actors, *self.restarted_actors}:
-            return LOST_ACTOR_ADVICE
+        if (class_name := name.rpartition(".")[0]) in {*self.dead_actors, *self.restarted_actors}:
+            return describe_lost_actors([class_name])
         # When a task or actor dies, the tasks that depend on it fail with an exception.
         return UNRETRIED_EXCEPTION_ADVICE if self.failed_tasks == self.tasks_that_raised else LOST_TASK_ADVICE
 

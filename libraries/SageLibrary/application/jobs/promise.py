@@ -69,9 +69,9 @@ class ApplicationPromise(str):
 def extract_driver_output(result: ProgramResult, baseline_lines: Collection[str] | None = None) -> list[str]:
     """Return the lines that the job's driver printed, excluding lines that Ray forwarded from other processes.
 
-    Forwarded lines are recognised by a prefix such as ``(raylet)``. A multi-line raylet message has that prefix only on
-    its first line, so its end is not marked. If ``baseline_lines`` (the output of a fault-free run) is given, the
-    message is assumed to continue until the next line that also occurs in ``baseline_lines``.
+    Forwarded lines are recognised by a prefix such as ``(raylet)``. A raylet's messages go to standard error, unless
+    the job sets its own RAY_RUNTIME_ENV_HOOK; then only their first line is marked. If ``baseline_lines`` (the output
+    of a fault-free run) is given, such a message is assumed to continue until the next of those lines.
     """
     lines, is_in_raylet_message = [], False
     for line in filter(str.strip, ANSI_ESCAPE_PATTERN.sub("", result.output).splitlines()):
@@ -81,6 +81,11 @@ def extract_driver_output(result: ProgramResult, baseline_lines: Collection[str]
             lines.append(line)
             is_in_raylet_message = False
     return lines
+
+
+def count_unattributed_lines(baseline: ProgramResult, result: ProgramResult) -> int:
+    """Count the new lines that follow a raylet's message, and so may be the raylet's or the job's."""
+    return len(extract_driver_output(result)) - len(extract_driver_output(result, extract_driver_output(baseline)))
 
 
 def describe_output_difference(baseline: ProgramResult, result: ProgramResult, *, ignore_order: bool = False) -> str:

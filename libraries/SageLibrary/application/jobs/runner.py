@@ -30,10 +30,12 @@ from SageLibrary.application.staging import (
     StagedApplication,
     ensure_cluster_ready,
     get_node_names_by_address,
+    kill_named_actors,
     list_cluster_nodes,
     start_gcs_monitor,
 )
 from SageLibrary.context import Context
+from SageLibrary.dependencies.server import DependencyServer
 from SageLibrary.ray_processes import find_application_processes
 from SageLibrary.steps.drivers import get_driver_python_path
 from SageLibrary.waiting import scale_seconds
@@ -89,6 +91,8 @@ class JobRunner:
         self.staged_application = StagedApplication(
             context, job.sources, needs_shared_directory=SHARED_DIR_ENV_VAR in job_definition_text
         )
+        self._saved_states: dict[DependencyServer, str] | None = None
+        self._detached_actors: list[list[str]] = []
 
     def run(self, on_started: Callable[[RunningJob], object], timeout_seconds: float) -> JobRun:
         """Start the job, call ``on_started``, and then wait up to ``timeout_seconds`` for the job to end.
@@ -97,6 +101,7 @@ class JobRunner:
         """
         context = self._context
         ensure_cluster_ready(context)
+        self._reset_state()
         preexisting_pids_by_node = {
             node.name: set(find_application_processes(node)) for node in list_cluster_nodes(context)
         }
@@ -106,7 +111,10 @@ class JobRunner:
             start_gcs_monitor(context),
         )
         try:
-            driver = self.staged_application.start_command_on_head(self._job.command)
+            driver = self.staged_application.start_command_on_head(
+                self._job.command,
+                result_patterns=list(map(self.staged_application.expand_variables, self._job.result_file_patterns)),
+            )
             try:
                 on_started(RunningJob(context, driver, gcs_monitor, preexisting_pids_by_node))
                 deadline = Deadline(timeout_seconds)
@@ -119,6 +127,7 @@ class JobRunner:
                 end_time, result = time.monotonic(), self._collect_results(driver)
         finally:
             activity_samples, gcs_events = activity_monitor.stop(), gcs_monitor.stop()
+            self._detached_actors = next((one.details["actors"] for one in gcs_events if one.name == "detached"), [])
         return JobRun(
             result,
             NodeActivity.from_events(activity_samples),
@@ -130,6 +139,16 @@ class JobRunner:
             },
             end_time,
         )
+
+    def _reset_state(self) -> None:
+        """Undo what earlier runs have stored, so that their work cannot pass for that of the next run."""
+        if self._detached_actors:
+            kill_named_actors(self._context, self._detached_actors)
+        if self._saved_states is None:
+            self._saved_states = {server: server.save_state() for server in self._context.dependencies.values()}
+            return
+        for server, name in self._saved_states.items():
+            server.restore_state(name)
 
     def _collect_results(self, driver: Driver) -> ProgramResult:
         expanded_by_original_pattern = {

@@ -15,8 +15,18 @@ from sage_lab.faults import FaultKind
 from sage_results.recording import recording
 from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
-from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
-from SageLibrary.application.advice import KEEPALIVE_ENV_VAR, LOST_ACTOR_ADVICE, RAY_DEFAULT_KEEPALIVE_MS, RunConditions
+from sage_results.recording.verdict import (
+    ApplicationError,
+    DeadlineError,
+    InconclusiveError,
+    InfraError,
+)
+from SageLibrary.application.advice import (
+    KEEPALIVE_ENV_VAR,
+    RAY_DEFAULT_KEEPALIVE_MS,
+    RunConditions,
+    describe_lost_actors,
+)
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check_command
 from SageLibrary.application.components import (
     ACTOR_KIND,
@@ -64,9 +74,7 @@ FLAKY_JOB_ADVICE = (
     "the job has to be repeatable: look for random failures, and for files that an earlier run left on the nodes"
 )
 BUSIEST_WORKER = Target("the busiest worker")
-GRADUAL_FAULTS = (FaultKind.MEMORY_HOG.value, FaultKind.DISK_FULL.value, FaultKind.SHARED_DIRECTORY_FULL.value)
-"""The faults that do no harm until they have filled a resource, which takes seconds."""
-TASK_KILLING_FAULTS = (FaultKind.POWER_CUT.value, FaultKind.RAYLET_KILLED.value)
+TASK_KILLING_FAULTS = (FaultKind.POWER_CUT.value, FaultKind.RAYLET_KILLED.value, FaultKind.WORKER_PROCESS_KILLED.value)
 
 
 @dataclass
@@ -85,12 +93,14 @@ class _FaultInjection:
 
 
 def _took_effect_too_late(fault: recording.Fault, run: JobRun) -> bool:
-    """Return whether a gradual fault, such as a filling disk, reached its full effect after the job's work ended.
+    """Return whether a fault, such as a filling disk, reached its full effect after the job's work ended.
+
+    A fault that kills is exempt: it ends the work itself, and Ray's records show whether it did.
 
     Ray moves work away from a node that is running out of memory, so an idle target does not mean that the job is done.
     The work on all nodes is therefore considered.
     """
-    if fault.kind not in GRADUAL_FAULTS or fault.effective is None:
+    if fault.kind in TASK_KILLING_FAULTS or fault.effective is None:
         return False
     start_time = fault.effective - scale_seconds(ACTIVITY_LOOKBACK_SECONDS)
     return not run.activity.was_busy(run.activity.busy_spans_by_node, start_time, math.inf)
@@ -118,7 +128,7 @@ class SubmittedJob:
             message = f"the job '{job.command}' fails without any fault: {problem}"
             if run.program_result.status is None:  # the job timed out, possibly because it was starved
                 advice = f"if it needs more than {scale_seconds(timeout):g} s, raise timeout="
-                raise AssertionError(append_advice("\n".join([message, *self._resource_shortage_hints]), advice))
+                raise DeadlineError(append_advice("\n".join([message, *self._resource_shortage_hints]), advice))
             raise ApplicationError(message)
         self._timeout_seconds = 3 * run.program_result.seconds + scale_seconds(PATIENCE_SECONDS)
         self._get_second_baseline_run = cache(partial(self._runner.run, lambda _: None, self._timeout_seconds))
@@ -211,7 +221,8 @@ class SubmittedJob:
 
     def _run_with_fault_on_target(self, row: ScenarioRow, checker: JobRunChecker) -> JobRun:
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
-        for delay_seconds in (self._baseline_run.activity.longest_active_seconds(self._baseline_run.end_time) / 3, 0.0):
+        active_seconds = self._baseline_run.activity.longest_active_seconds(self._baseline_run.end_time)
+        for delay_seconds in (active_seconds / 3, 0.0, 0.0):
             dependency_servers = get_targeted_dependencies(self._context, row.target)
             injection = _FaultInjection(
                 partial(
@@ -222,23 +233,22 @@ class SubmittedJob:
                 delay_seconds,
             )
             run = self._run_job_and_check_outcome(row, checker, injection)
-            did_fault_miss_tasks = not self._find_interrupted_tasks(run) and any(
-                self._find_tasks_missed_by_fault(fault, run) for fault in injection.faults
-            )
+            did_fault_miss_tasks = self._did_tasks_outrun_faults(injection, run)
             did_fault_hit_work = self._were_targets_busy_at_injection(injection, run) and not did_fault_miss_tasks
-            if did_fault_hit_work or not injection.was_delayed:
+            if did_fault_hit_work or not (injection.was_delayed or did_fault_miss_tasks):
                 break
-            logger.info(
-                f"the job's work ended while the fault waited {delay_seconds:.1f} s; the next run does not wait"
-            )
+            logger.info(f"the fault, {delay_seconds:.1f} s after the work began, hit nothing; the job runs again")
         self._check_targets_were_busy(row, injection, run)
+        if did_fault_miss_tasks:
+            problem = f"'{row.faults}' interrupted no task: those on {row.target} always ended first"
+            raise InconclusiveError(append_advice(problem, "let its tasks run longer"))
         if (
             silently_killed_actors := run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
         ) and not checker.has_result_check:
             raise InconclusiveError(
                 append_advice(
                     f"actor {format_short_list(silently_killed_actors)} died, and no result was compared",
-                    LOST_ACTOR_ADVICE,
+                    describe_lost_actors(silently_killed_actors),
                 )
             )
         return run
@@ -284,11 +294,8 @@ class SubmittedJob:
         previously_hit_components = set(self._coverage.hit_components)
         for fault in injection.faults:
             if not _took_effect_too_late(fault, run):
-                # The last attempt counts in any case, because a short task can always end before its worker dies.
-                tasks_missed_by_fault = (
-                    self._find_tasks_missed_by_fault(fault, run) if self._coverage.has_task_attempts_left else set()
-                )
-                self._coverage.hit_components |= _find_components_at_injection(fault, run) - tasks_missed_by_fault
+                missed_tasks = self._find_tasks_missed_by_fault(fault, run)
+                self._coverage.hit_components |= _find_components_at_injection(fault, run) - missed_tasks
                 # A task can also start between the injection and the death of its worker.
                 self._coverage.hit_components |= (
                     self._find_interrupted_tasks(run) & self._coverage.run_seconds_by_component.keys()
@@ -297,18 +304,30 @@ class SubmittedJob:
             raise ApplicationError(
                 append_advice(f"this run failed before any fault was injected: {problem}", FLAKY_JOB_ADVICE)
             )
-        checker.check_run(run, timeout_seconds, self._get_run_conditions(row))
-        if injection.faults or row.faults == NO_FAULT:
-            if problem := injection.during_fault_check_error or run_check_command(
-                row.check_after_recovery, get_dependency_environ(self._context), AFTER_RECOVERY_LABEL
-            ):
-                raise WrongResultError(problem)
+        was_tested = bool(injection.faults) or row.faults == NO_FAULT
+        check_problem = injection.during_fault_check_error or run_check_command(
+            row.check_after_recovery * was_tested, get_dependency_environ(self._context), AFTER_RECOVERY_LABEL
+        )
+        checker.check_run(run, timeout_seconds, self._get_run_conditions(row), check_problem)
+        if was_tested:
             self._runner.staged_application.check_shared_directory_was_used(row.faults)
         self._coverage.hit_components -= {
             Component(ACTOR_KIND, name)
             for name in run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
         } - previously_hit_components
         return run
+
+    def _did_tasks_outrun_faults(self, injection: _FaultInjection, run: JobRun) -> bool:
+        """Return whether the faults' targets ran only tasks, and all of them ended before they could be killed."""
+        return (
+            bool(injection.faults)
+            and not self._find_interrupted_tasks(run)
+            and all(
+                (missed_tasks := self._find_tasks_missed_by_fault(fault, run))
+                and missed_tasks == _find_components_at_injection(fault, run)
+                for fault in injection.faults
+            )
+        )
 
     def _find_tasks_missed_by_fault(self, fault: recording.Fault, run: JobRun) -> set[Component]:
         """Return the tasks that were seen on the fault's targets, but ended before the fault could kill them."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from sage_results.recording.findings import append_advice
-from sage_results.recording.verdict import InconclusiveError, WrongResultError
+from sage_results.recording.findings import ADVICE_PREFIX, PromiseState, append_advice
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.advice import RunConditions
 from SageLibrary.application.components import PlacementHistory, format_short_list
 from SageLibrary.application.jobs.activity import NodeActivity
@@ -14,6 +14,7 @@ from SageLibrary.application.jobs.losses import GCS_UNREADABLE_MESSAGE, OutcomeC
 from SageLibrary.application.jobs.promise import (
     SAME_OUTPUT_PHRASE,
     JobPromise,
+    count_unattributed_lines,
     describe_output_difference,
     extract_driver_output,
 )
@@ -21,13 +22,33 @@ from SageLibrary.application.jobs.result_files import ResultContent
 from SageLibrary.application.spec.job import Job
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import ProgramResult
+from SageLibrary.work.judge import PASS_CHECKS_PHRASE
+from SageLibrary.work.promise import BE_RIGHT_PHRASE
+from SageLibrary.work.promise_results import PromiseResult, format_promise_lines, raise_unless_held
 
+FINISH_PHRASE, LOSE_NO_WORK_PHRASE = "finish", "lose no work"
+RESULT_FILES_ADVICE = "let the job write its results to files, and name them in results="
 NONDETERMINISM_ADVICE = "seed its random numbers and leave times out, or check only a stable part with expect="
 MISSING_RESULT_CHECK_ADVICE = "name the right result with expect= or results="
 BASELINE_EXCEPTIONS_ADVICE = "make the job repeatable, and compare its results with results= or 'same output'"
 LOST_ACTOR_STATE_ADVICE = (
     "a restarted actor begins with an empty state: restore it from a checkpoint in its constructor"
 )
+
+
+def _split_advice(message: str) -> list[str]:
+    return message.split(f"\n{ADVICE_PREFIX}")
+
+
+def _make_broken_result(promise: str, message: str, *advice: str, is_only_late: bool = False) -> PromiseResult:
+    text, *own_advice = _split_advice(message)
+    summary = text.partition("\n")[0]
+    return PromiseResult(promise, PromiseState.BROKEN, summary, text, (*own_advice, *advice), is_only_late)
+
+
+def _make_unproven_result(promise: str, message: str, *advice: str) -> PromiseResult:
+    text, *own_advice = _split_advice(message)
+    return PromiseResult(promise, PromiseState.NOT_SHOWN, text, advice=(*own_advice, *advice))
 
 
 @dataclass(frozen=True)
@@ -67,40 +88,38 @@ class JobRunChecker:
     def has_result_check(self) -> bool:
         return self.requires_baseline_comparison or bool(self.job.expected_text)
 
-    def check_run(self, run: JobRun, timeout: float, conditions: RunConditions = RunConditions.FAULT) -> None:
-        """Check that a run of the job survived the injected faults.
+    def check_run(
+        self, run: JobRun, timeout: float, conditions: RunConditions = RunConditions.FAULT, check_problem: str = ""
+    ) -> None:
+        """Check that a run of the job survived the injected faults. ``check_problem`` is the failure of a user's check.
 
-        Raises AssertionError if the faults broke the run, or InconclusiveError if there is too little evidence to
-        decide.
+        Raises AssertionError if the faults broke a promise, or InconclusiveError if one was not shown.
         """
+        results = self.evaluate_run(run, timeout, conditions)
+        raise_unless_held(
+            results + [PromiseResult(PASS_CHECKS_PHRASE, PromiseState.BROKEN, check_problem)] * bool(check_problem)
+        )
+
+    def evaluate_run(
+        self, run: JobRun, timeout: float = 0.0, conditions: RunConditions = RunConditions.FAULT
+    ) -> list[PromiseResult]:
+        """Return the result of each promise, gravest first."""
         result, problem = run.program_result, self.job.describe_problem(run.program_result, conditions)
         if result.status is None:
-            raise AssertionError(f"{timeout:.0f} s after the fault {problem}")
+            return [_make_broken_result(FINISH_PHRASE, f"{timeout:.0f} s after the fault {problem}", is_only_late=True)]
         if result.status != self.job.expected_status:
-            raise WrongResultError(f"after {result.seconds:.0f} s {problem}")
-        lost_work = self._find_lost_work(run)
-        restarted_actors = run.outcome_counts.restarted_actors - self.baseline.outcome_counts.restarted_actors
+            return [_make_broken_result(FINISH_PHRASE, f"after {result.seconds:.0f} s {problem}")]
         differences = [problem] if problem else self._compare_with_baseline(run)
-        has_lost_trials_or_blocks = run.outcome_counts.lost_trials or run.outcome_counts.lost_blocks
-        if lost_work and (differences or has_lost_trials_or_blocks or not self.requires_baseline_comparison):
-            loss_message = f"it ended with status {result.status}, but lost {format_short_list(lost_work)}"
-            raise WrongResultError(
-                append_advice(
-                    f"after {result.seconds:.0f} s {'; '.join([loss_message, *differences])}", *lost_work.values()
-                )
-            )
-        if differences and self._did_fault_change_results(run):
-            advice = [LOST_ACTOR_STATE_ADVICE] if restarted_actors else []
-            raise WrongResultError(append_advice(f"after {result.seconds:.0f} s {'; '.join(differences)}", *advice))
-        for max_seconds in (
-            scale_seconds(promise.time_limit) for promise in self.promises if promise.time_limit is not None
-        ):
-            if result.seconds > max_seconds:
-                raise AssertionError(f"the job took {result.seconds:.1f} s, should be {max_seconds:g} s at most")
-        self._raise_if_inconclusive(run)
+        losses = self._check_losses(run, has_differences=bool(differences))
+        results = [
+            losses,
+            self._check_results(run, differences, is_loss_proven=losses.state is PromiseState.BROKEN),
+            *(self._check_time_limit(run, promise) for promise in self.promises),
+        ]
+        return list(filter(None, results))
 
     def summarize_run(self, run: JobRun) -> str:
-        """Return a one-line summary of a successful run."""
+        """Return a line about a successful run, followed by each promise's counts."""
         result = run.program_result
         outcome = (
             "finished correctly"
@@ -116,33 +135,93 @@ class JobRunChecker:
         return (
             f"{outcome} in {result.seconds:.1f} s, "
             f"{slowdown:.1f} times as long as without faults{result_file_notes}{loss_notes}"
+            f"{format_promise_lines(self.evaluate_run(run))}"
         )
 
-    def _raise_if_inconclusive(self, run: JobRun) -> None:
-        """Raise InconclusiveError if there is too little information to tell whether the job lost work or state."""
-        if JobPromise(SAME_OUTPUT_PHRASE) in self.promises and not extract_driver_output(run.program_result):
-            raise InconclusiveError(f"'{SAME_OUTPUT_PHRASE}' has nothing to compare: the job printed nothing")
+    def _check_losses(self, run: JobRun, *, has_differences: bool) -> PromiseResult:
+        """Check that the job lost no work, or that its result files show that the loss did not matter."""
+        counts, baseline_counts = run.outcome_counts, self.baseline.outcome_counts
+        try:
+            lost_work = self._find_lost_work(run)
+        except InconclusiveError as error:
+            return _make_unproven_result(LOSE_NO_WORK_PHRASE, str(error))
+        result, losses = run.program_result, format_short_list(lost_work)
+        if lost_work and (
+            has_differences or counts.lost_trials or counts.lost_blocks or not self.requires_baseline_comparison
+        ):
+            message = f"after {result.seconds:.0f} s it ended with status {result.status}, but lost {losses}"
+            return _make_broken_result(LOSE_NO_WORK_PHRASE, message, *lost_work.values())
+        if lost_work and not self.job.result_file_patterns:
+            message = f"it lost {losses}; its output is the same, but may not depend on that work"
+            return _make_unproven_result(LOSE_NO_WORK_PHRASE, message, RESULT_FILES_ADVICE, *lost_work.values())
         if not self.requires_baseline_comparison and (
-            task_names := run.outcome_counts.find_tasks_that_raised_more_often(self.baseline.outcome_counts)
+            names := counts.find_tasks_that_raised_more_often(baseline_counts)
         ):
-            problem = (
-                f"more calls of {format_short_list(task_names)} raised an exception, but some do without faults too"
-            )
-            raise InconclusiveError(append_advice(problem, BASELINE_EXCEPTIONS_ADVICE))
-        if self.has_result_check:
-            return
-        if self.baseline.outcome_counts.has_gcs_counts and not run.outcome_counts.has_gcs_counts:
-            raise InconclusiveError(
-                append_advice(f"{GCS_UNREADABLE_MESSAGE}, and no result was compared", MISSING_RESULT_CHECK_ADVICE)
-            )
+            message = f"more calls of {format_short_list(names)} raised an exception, but some do without faults too"
+            return _make_unproven_result(LOSE_NO_WORK_PHRASE, message, BASELINE_EXCEPTIONS_ADVICE)
+        if baseline_counts.has_gcs_counts and not counts.has_gcs_counts and not self.has_result_check:
+            message = f"{GCS_UNREADABLE_MESSAGE}, and no result was compared"
+            return _make_unproven_result(LOSE_NO_WORK_PHRASE, message, MISSING_RESULT_CHECK_ADVICE)
+        if lost_work or not counts.has_gcs_counts:
+            summary = "judged by the result alone"
+        else:
+            finished, normal = counts.finished_tasks.total(), baseline_counts.finished_tasks.total()
+            summary = f"no call failed for good; Ray recorded {finished} finished, and {normal} without faults"
+        return PromiseResult(LOSE_NO_WORK_PHRASE, PromiseState.HELD, summary)
+
+    def _check_results(self, run: JobRun, differences: Sequence[str], *, is_loss_proven: bool) -> PromiseResult | None:
+        """Check the expected text, the result files and the output. Return None if the job names no result."""
+        result, baseline_result = run.program_result, self.baseline.program_result
+        compares_output = JobPromise(SAME_OUTPUT_PHRASE) in self.promises
+        phrase = SAME_OUTPUT_PHRASE if compares_output else BE_RIGHT_PHRASE
         restarted_actors = run.outcome_counts.restarted_actors - self.baseline.outcome_counts.restarted_actors
-        if restarted_actors and (
-            difference := describe_output_difference(self.baseline.program_result, run.program_result)
-        ):
-            problem = (
-                f"actor {format_short_list(restarted_actors)} was restarted and may have lost its state; {difference}"
+        try:
+            if differences and (is_loss_proven or self._did_fault_change_results(run)):
+                message = f"after {result.seconds:.0f} s " * (not is_loss_proven) + "; ".join(differences)
+                return _make_broken_result(phrase, message, *[LOST_ACTOR_STATE_ADVICE] * bool(restarted_actors))
+        except InconclusiveError as error:
+            return _make_unproven_result(phrase, str(error))
+        if reason := self._explain_empty_comparison(run):
+            return _make_unproven_result(phrase, reason)
+        if self.has_result_check:
+            compared = [
+                *[f"found '{self.job.expected_text}'"] * bool(self.job.expected_text),
+                *(
+                    f"{len(one.items)} {one.unit} of '{name}' equal"
+                    for name, one in run.result_content_by_pattern.items()
+                ),
+                *[f"{len(extract_driver_output(result))} lines of output equal"] * compares_output,
+            ]
+            return PromiseResult(phrase, PromiseState.HELD, ", ".join(compared))
+        if restarted_actors and (difference := describe_output_difference(baseline_result, result)):
+            names = format_short_list(restarted_actors)
+            message = f"actor {names} was restarted and may have lost its state; {difference}"
+            return _make_unproven_result(phrase, message, MISSING_RESULT_CHECK_ADVICE)
+        return None
+
+    def _explain_empty_comparison(self, run: JobRun) -> str:
+        """Return why equal results prove nothing, or an empty string if they do."""
+        contents = run.result_content_by_pattern.values()
+        if contents and not any(content.items for content in contents):
+            return "results= has nothing to compare: the files are empty, also without faults"
+        if JobPromise(SAME_OUTPUT_PHRASE) not in self.promises:
+            return ""
+        if not extract_driver_output(run.program_result):
+            return f"'{SAME_OUTPUT_PHRASE}' has nothing to compare: the job printed nothing"
+        if count := count_unattributed_lines(self.baseline.program_result, run.program_result):
+            return append_advice(f"{count} new lines of output may be the raylet's or the job's", RESULT_FILES_ADVICE)
+        return ""
+
+    @staticmethod
+    def _check_time_limit(run: JobRun, promise: JobPromise) -> PromiseResult | None:
+        if promise.time_limit is None:
+            return None
+        took = f"the job took {run.program_result.seconds:.1f} s"
+        if run.program_result.seconds > (max_seconds := scale_seconds(promise.time_limit)):
+            return _make_broken_result(
+                promise.phrase, f"{took}, should be {max_seconds:g} s at most", is_only_late=True
             )
-            raise InconclusiveError(append_advice(problem, MISSING_RESULT_CHECK_ADVICE))
+        return PromiseResult(promise.phrase, PromiseState.HELD, took)
 
     def _find_lost_work(self, run: JobRun) -> dict[str, str]:
         """Return the work that was lost in this run but not in the fault-free baseline.

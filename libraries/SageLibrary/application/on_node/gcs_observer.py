@@ -109,12 +109,14 @@ class GcsReader:
             key: Counter() for key in ("finished", "failed", "raised", "dead", "restarted")
         }
         attempts = self._list_task_attempts()
+        orphan_ids = self._find_orphans(attempts)
         for task in self._select_last_attempts(attempts):
             name, state = task.task_info.func_or_class_name, self._get_task_state(task).lower()
             error_type = task.state_updates.error_info.error_type
             if (
                 task.task_info.actor_id in actor_ids
                 and state in counts_by_outcome
+                and not (state == "failed" and task.task_id in orphan_ids)
                 and not (error_type == self._common_pb2.TASK_CANCELLED or INTERNAL_METHOD_PATTERN.match(name))
             ):
                 counts_by_outcome[state][name] += 1
@@ -133,6 +135,35 @@ class GcsReader:
             attempt.task_info.func_or_class_name for attempt in attempts if self._is_interrupted_task(attempt)
         )
         return {key: dict(+counts_by_name) for key, counts_by_name in counts_by_outcome.items()}
+
+    def list_detached_actors(self) -> list[tuple[str, str]]:
+        """Return the namespace and name of each of the application's actors that outlive their job."""
+        return [
+            (actor.ray_namespace, actor.name)
+            for actor in self._list_actors(None)
+            if actor.is_detached
+            and actor.name
+            and actor.state != actor.DEAD
+            and not RAY_LIBRARY_PATTERN.match(actor.function_descriptor.python_function_descriptor.module_name)
+        ]
+
+    def _find_orphans(self, attempts: list[Any]) -> set[bytes]:
+        """Return the ids of the tasks that descend from an attempt which Ray has replaced by a retry.
+
+        The retry submits its own tasks, so the failure of these loses nothing.
+        """
+        retry_times = {
+            attempt.task_id: min(attempt.state_updates.state_ts_ns.values(), default=0)
+            for attempt in attempts
+            if attempt.attempt_number and attempt.task_info.type != self._common_pb2.ACTOR_CREATION_TASK
+        }
+        orphan_ids: set[bytes] = set()
+        for attempt in sorted(attempts, key=lambda one: min(one.state_updates.state_ts_ns.values(), default=0)):
+            parent_id = attempt.task_info.parent_task_id
+            submitted_at = min(attempt.state_updates.state_ts_ns.values(), default=0)
+            if parent_id in orphan_ids or submitted_at < retry_times.get(parent_id, 0):
+                orphan_ids.add(attempt.task_id)
+        return orphan_ids
 
     def _is_interrupted_task(self, attempt: Any) -> bool:  # noqa: ANN401 - a protobuf message from Ray
         return (
@@ -203,6 +234,7 @@ def main(ignore_pattern: str, job_scope: str) -> None:
         time.sleep(POLL_INTERVAL_SECONDS)
     gcs.refresh_job_ids()
     write_event("tally", gcs.count_task_and_actor_outcomes())
+    write_event("detached", {"actors": gcs.list_detached_actors()})
 
 
 if __name__ == "__main__":

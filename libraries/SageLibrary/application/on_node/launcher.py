@@ -6,6 +6,7 @@ The settings are read from the environment variable SAGE_LAUNCH, a JSON object w
 - ``environment``: the command's environment variables.
 - ``archive``: the zipped working directory.
 - ``ray_directory``: Ray's directory on the node, which is used to find the cluster's raylet.
+- ``results``: glob patterns. The files that already match are listed in ``stale.json``.
 - ``shared``: an optional shared directory, which is emptied before the command runs.
 
 If an archive is given on the command line, the script only unpacks that archive.
@@ -13,6 +14,7 @@ If an archive is given on the command line, the script only unpacks that archive
 
 from __future__ import annotations
 
+import glob
 import json
 import os
 import shutil
@@ -62,6 +64,13 @@ def exec_application_command(launch_settings: dict[str, Any]) -> None:
     if launch_settings["shared"]:
         shutil.rmtree(launch_settings["shared"], ignore_errors=True)
         Path(launch_settings["shared"]).mkdir()
+    stale_files = {
+        name: Path(name).stat().st_ctime_ns
+        for pattern in launch_settings["results"]
+        for name in glob.glob(str(Path(glob.escape(str(Path("work").absolute())), pattern)), recursive=True)  # noqa: PTH207 - it may be absolute
+        if Path(name).is_file()
+    }
+    Path("stale.json").write_text(json.dumps(stale_files), encoding="utf-8")
     runtime_env = {"working_dir": Path(launch_settings["archive"]).as_uri(), "env_vars": launch_settings["environment"]}
     raylet_environ = read_raylet_environment(launch_settings["ray_directory"])
     environ = {**os.environ, **raylet_environ, **launch_settings["environment"]}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from statistics import median
 
 from sage_results.recording.findings import append_advice
@@ -16,7 +17,7 @@ MAX_FAILED_REQUEST_FRACTION = 0.02
 QUEUE_DETECTION_MARGIN_SECONDS = 2.0
 """The margin for deciding that a request was queued.
 
-A request counts as queued if its delay exceeds twice the service's longest stall plus this margin.
+A request counts as queued if its delay exceeds twice the longest gap between answers plus this margin.
 """
 CONGESTION_THRESHOLD_FRACTION = 0.1
 
@@ -56,13 +57,16 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
     A congested service still answers, but late and in bursts. All lab nodes share the host's CPUs, so a restarting node
     slows down the healthy ones. Congestion in a lab therefore does not imply congestion on a real cluster.
 
-    If the test sets a latency limit, late answers are real failures, and an empty string is returned.
+    If the test sets a latency limit, or if the service stays slow without traffic, late answers are real failures, and
+    an empty string is returned.
     """
-    requests, (stats,) = evaluation.history.requests, evaluation.workload_stats
+    requests, final_check = evaluation.history.requests, evaluation.history.final_check
     latencies = [
         request.ended_at - request.sent_at for request in requests if request.outcome is RequestOutcome.ANSWERED
     ]
-    max_normal_latency = min(latencies, default=0.0) + 2 * stats.stall + QUEUE_DETECTION_MARGIN_SECONDS
+    answer_times = sorted(request.ended_at for request in requests if request.outcome is RequestOutcome.ANSWERED)
+    longest_gap = max((later - earlier for earlier, later in pairwise(answer_times)), default=0.0)
+    max_normal_latency = min(latencies, default=0.0) + 2 * longest_gap + QUEUE_DETECTION_MARGIN_SECONDS
     queued_count = sum(latency > max_normal_latency for latency in latencies)
     timeout_count = sum(request.has_timed_out for request in requests)
     has_only_timing_violations = evaluation.violations and all(
@@ -72,6 +76,7 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
     if (
         not has_only_timing_violations
         or has_latency_limit
+        or (final_check and (final_check.problem or final_check.fastest_seconds > max_normal_latency))
         or queued_count < CONGESTION_THRESHOLD_FRACTION * len(requests)
     ):
         return ""

@@ -17,6 +17,13 @@ def find_placeholder_names(*texts: str) -> list[str]:
     return [name for text in texts for name in _PLACEHOLDER_PATTERN.findall(text)]
 
 
+def find_malformed_placeholders(*texts: str) -> list[str]:
+    """Return the texts in double braces that are not valid placeholders, and so would be sent as they are."""
+    return [
+        name.strip() for text in texts for name in re.findall(r"\{\{([^{}]*)\}\}", _PLACEHOLDER_PATTERN.sub("", text))
+    ]
+
+
 def fill_placeholders(text: str, values: Mapping[str, str], escape: Callable[[str], str] = str) -> str:
     """Replace each ``{{name}}`` placeholder with its entry in ``values``.
 

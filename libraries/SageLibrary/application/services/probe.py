@@ -33,6 +33,10 @@ class Response:
         return self.error or f"HTTP {self.status}"
 
     @property
+    def has_timed_out(self) -> bool:
+        return self.error == TimeoutError.__name__
+
+    @property
     def body_start_excerpt(self) -> str:
         return redact(self.text)[:MAX_EXCERPT_LENGTH]
 

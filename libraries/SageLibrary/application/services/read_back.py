@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import math
 import time
 from collections import defaultdict
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from http import HTTPStatus
 
 from sage_cli.waiting import Deadline, poll, wait_while
@@ -16,7 +15,12 @@ from sage_results.recording.findings import append_advice
 from sage_results.recording.verdict import ApplicationError
 from SageLibrary.application.services.placeholders import RESPONSE_PLACEHOLDER_PREFIX, find_placeholder_names
 from SageLibrary.application.services.probe import Endpoint, Probe, Response
-from SageLibrary.application.services.request_template import RequestTemplate, fill_path_placeholders
+from SageLibrary.application.services.records import Mention, RecordFormat, find_mentions
+from SageLibrary.application.services.request_template import (
+    RequestTemplate,
+    fill_path_placeholders,
+    generate_unique_value,
+)
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.history import READ_BACK_EVENT
 
@@ -24,6 +28,8 @@ READ_BACK_TIMEOUT_SECONDS = 10.0
 """How long to wait for an acknowledged write to become readable."""
 READ_BACK_INTERVAL_SECONDS = 1.0
 READER_THREAD_COUNT = 4
+READ_BY_ID_BLIND_SPOT = "read_back= returns only the record in the response"
+GROWTH_BLIND_SPOT = "an old write gained another kind of record during the row, which may be a copy"
 NOT_FOUND_STATUSES = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 
 
@@ -41,22 +47,42 @@ class SentWrite:
         return self.response.status == self.probe.expected_status
 
 
+@dataclass
+class _TrialWrite:
+    """A write that was made without faults, the request that reads it, and the form of its record."""
+
+    unique_value: str
+    read_request: Probe
+    record_format: RecordFormat
+    has_grown: bool = False
+    """Whether the write has gained a kind of record since the last fault began: an event, or an altered copy."""
+
+
 class WriteVerifier:
     """Determines how many times a service stored each write, by reading the data back.
 
-    Each write contains a unique value. The verifier sends a read request and counts how often that value occurs in the
-    response. One stored record can produce several occurrences, for example if the response echoes the query or the
-    record repeats the value. A trial write before any fault shows how many occurrences to expect.
+    Each write contains a unique value. A trial write before any fault shows how the answer to a read differs between a
+    stored value and an unknown one.
     """
 
     def __init__(self, templates: Sequence[RequestTemplate], endpoint: Endpoint) -> None:
-        """Send one trial write per template, and read it back to count the value's occurrences in the response.
+        """Send one trial write per template, and read it back.
 
-        Raises ApplicationError if a written value cannot be read back.
+        Raises ApplicationError if the read cannot tell the written value from one that was never written.
         """
-        self._match_counts_by_template = {
-            template: _calibrate_with_trial_write(template, endpoint) for template in templates
-        }
+        self._trials = {template: _make_trial_write(template, endpoint) for template in templates}
+
+    def reread_trial_writes(self, endpoint: Endpoint, *, is_before_fault: bool = True) -> None:
+        """Learn which records a write gains as it ages. Those that appear before a fault are no duplicates."""
+        for trial in self._trials.values():
+            mentions = _find_mentions_in(trial.read_request.send(endpoint), trial.unique_value)
+            old_format, trial.record_format = trial.record_format, trial.record_format.settle(mentions)
+            trial.has_grown = not is_before_fault and (trial.has_grown or trial.record_format != old_format)
+
+    def send_writes(self, endpoint: Endpoint) -> list[SentWrite]:
+        """Send one write per template."""
+        probes = {template: template.next_probe() for template in self._trials}
+        return [SentWrite(one.unique_value, template, one, one.send(endpoint)) for template, one in probes.items()]
 
     def verify(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> list[Event]:
         """Read each written value back, and return events that record how many copies the service stored.
@@ -64,6 +90,7 @@ class WriteVerifier:
         The read request may need a field from the response to the write, such as a record ID. If a write failed and its
         response lacks that field, no event is returned for it.
         """
+        self.reread_trial_writes(endpoint, is_before_fault=False)
         events_by_request_label: dict[str, Event] = {}
         pending_writes = list(writes)
 
@@ -122,21 +149,23 @@ class WriteVerifier:
         return events_by_request_label
 
     def _make_read_back_event(self, write: SentWrite, response: Response) -> Event:
-        occurrences_if_absent, occurrences_if_stored = self._match_counts_by_template[write.template]
-        stored_copy_count = max(
-            0,
-            math.ceil(
-                (_count_unique_value_matches(write.probe, response) - occurrences_if_absent)
-                / (occurrences_if_stored - occurrences_if_absent)
-            ),
+        trial = self._trials[write.template]
+        record_format = trial.record_format
+        blind_spot = GROWTH_BLIND_SPOT if trial.has_grown else record_format.duplicate_blind_spot
+        copy_count = (
+            record_format.count_copies(_find_mentions_in(response, write.probe.unique_value))
+            if _is_success_or_not_found(response)
+            else None
         )
+        is_read_by_id = bool(write.probe.read_back_call and find_placeholder_names(write.probe.read_back_call.path))
         details: dict[str, object] = {
             "request": write.request_label,
             "unique": write.probe.unique_value,
-            "copies": stored_copy_count,
+            "copies": copy_count,
+            "blind_spot": READ_BY_ID_BLIND_SPOT if is_read_by_id else blind_spot,
         }
-        if not _is_success_or_not_found(response):
-            details |= {"copies": None, "error": f"{response.status_or_error} {response.body_end_excerpt}".strip()}
+        if copy_count is None:
+            details["error"] = f"{response.status_or_error} {response.body_end_excerpt}".strip()
         return Event(time.monotonic(), READ_BACK_EVENT, "", details)
 
 
@@ -168,28 +197,47 @@ def _is_success_or_not_found(response: Response) -> bool:
     return _is_success(response) or response.status in NOT_FOUND_STATUSES
 
 
-def _count_unique_value_matches(write_request: Probe, response: Response) -> int:
-    return response.text.count(write_request.unique_value) if _is_success(response) else 0
+def _find_mentions_in(response: Response, unique_value: str) -> list[Mention]:
+    return find_mentions(response.text, unique_value) if _is_success(response) else []
 
 
-def _calibrate_with_trial_write(template: RequestTemplate, endpoint: Endpoint) -> tuple[int, int]:
-    write_request = template.next_probe()
-    read_request = _build_read_request(write_request, Response(0, ""))
-    occurrences_if_absent = (
-        _count_unique_value_matches(write_request, read_request.send(endpoint)) if read_request else 0
+def _read_unknown_value(read_request: Probe, unique_value: str, endpoint: Endpoint) -> list[Mention]:
+    """Send a read with a value that was never written in place of ``unique_value``, and return the new one's echoes."""
+    unknown_value = generate_unique_value()
+    request = Probe(
+        replace(read_request.call, path=read_request.call.path.replace(unique_value, unknown_value)),
+        headers={name: text.replace(unique_value, unknown_value) for name, text in read_request.headers.items()},
     )
-    response = write_request.send(endpoint)
+    return _find_mentions_in(request.send(endpoint), unknown_value)
+
+
+def _make_trial_write(template: RequestTemplate, endpoint: Endpoint) -> _TrialWrite:
+    write_request = template.next_probe()
+    value, response = write_request.unique_value, write_request.send(endpoint)
     if read_request := _build_read_request(write_request, response):
-        response = poll(
-            lambda: read_request.send(endpoint),
+        # Samples from before and after the real read show the fields that change by themselves, such as a time.
+        absent_samples = [_read_unknown_value(read_request, value, endpoint)]
+
+        def learn_format() -> RecordFormat | None:
+            nonlocal response
+            response = read_request.send(endpoint)
+            absent_samples[1:] = [_read_unknown_value(read_request, value, endpoint)]
+            return RecordFormat.learn(
+                _find_mentions_in(response, value),
+                absent_samples,
+                lists_all_records=value not in read_request.call.path,
+            )
+
+        if record_format := poll(
+            learn_format,
             Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)),
-            lambda read_response: _count_unique_value_matches(write_request, read_response) > occurrences_if_absent,
             interval_seconds=scale_seconds(READ_BACK_INTERVAL_SECONDS / 4),
-        )
-        if (occurrences_if_stored := _count_unique_value_matches(write_request, response)) > occurrences_if_absent:
-            return occurrences_if_absent, occurrences_if_stored
+        ):
+            return _TrialWrite(value, read_request, record_format)
     problem = (
-        f"without any fault, the write {write_request.unique_value} of '{write_request.call}' cannot be read back: "
+        f"without any fault, the write {value} of '{write_request.call}' cannot be read back: "
         f"'{(read_request or write_request).call}' returned {response.status_or_error} {response.body_start_excerpt}"
+        + ", as it does for a value that was never written"
+        * bool(read_request and _find_mentions_in(response, value))
     )
     raise ApplicationError(append_advice(problem, "give read_back= a request that returns the stored {{unique}} value"))

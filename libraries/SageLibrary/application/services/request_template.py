@@ -7,6 +7,7 @@ import re
 import secrets
 from collections.abc import Mapping
 from dataclasses import replace
+from difflib import get_close_matches
 from itertools import cycle
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from SageLibrary.application.services.placeholders import (
     fill_body_placeholders,
     fill_placeholders,
     fill_url_placeholders,
+    find_malformed_placeholders,
     find_placeholder_names,
 )
 from SageLibrary.application.services.probe import Probe
@@ -39,6 +41,7 @@ REQUEST_SETTING_NAMES = (
     "read_back",
 )
 """The arguments of `Serve Application` that are also columns of a requests file."""
+MIN_TYPO_SIMILARITY = 0.8
 FORM_CONTENT_TYPE = "application/x-www-form-urlencoded"
 UNIQUE_VALUE_LOWER_BOUND = 10**14
 """The lower bound for generated unique values.
@@ -82,13 +85,17 @@ class RequestTemplate:
             settings["expect_upgraded"] or settings["expect"],
             HttpCall.parse(settings["read_back"]) if settings["read_back"] else None,
         )
-        data_rows = (
-            list(read_csv_rows(locate_path(settings["data"], "data file", directory)).values())
-            if settings["data"]
-            else [{}]
-        )
-        self._check_placeholders(list(data_rows[0]))
-        self._data_rows = cycle(data_rows)
+        data_path = locate_path(settings["data"], "data file", directory) if settings["data"] else None
+        data_rows = read_csv_rows(data_path) if data_path else {}
+        self._check_placeholders(list(next(iter(data_rows.values()), {})))
+        for number, values in data_rows.items():
+            for text in (self.unfilled_probe.expected_text, self.unfilled_probe.expected_text_after_upgrade):
+                if text and not fill_placeholders(text, values).strip():
+                    raise ValueError(f"{data_path}, row {number}: {text} is empty, so any answer would do; fill it in")
+        self.data_row_count = len(data_rows)
+        self.probe_count = 0
+        """The number of requests that have been built so far."""
+        self._data_rows = cycle(list(data_rows.values()) or [{}])
         self._secrets: dict[str, str] = {}
 
     def load_secrets(self) -> None:
@@ -104,10 +111,8 @@ class RequestTemplate:
 
         The values come from the next row of the CSV data file. ``{{unique}}`` gets a random number.
         """
-        unfilled_probe, unique_value = (
-            self.unfilled_probe,
-            str(UNIQUE_VALUE_LOWER_BOUND + secrets.randbelow(9 * UNIQUE_VALUE_LOWER_BOUND)),
-        )
+        unfilled_probe, unique_value = self.unfilled_probe, generate_unique_value()
+        self.probe_count += 1
         placeholder_values = {**next(self._data_rows), UNIQUE_VALUE_PLACEHOLDER: unique_value}
         is_form_encoded = unfilled_probe.headers.get("Content-Type", "").startswith(FORM_CONTENT_TYPE)
         return replace(
@@ -150,8 +155,16 @@ class RequestTemplate:
         placeholder_names += [
             name
             for name in find_placeholder_names(*body_and_expected_texts)
-            if data_columns or name.startswith(ENV_PLACEHOLDER_PREFIX)
+            if data_columns
+            or name.startswith((ENV_PLACEHOLDER_PREFIX, RESPONSE_PLACEHOLDER_PREFIX))
+            or get_close_matches(name.lower(), [UNIQUE_VALUE_PLACEHOLDER], cutoff=MIN_TYPO_SIMILARITY)
         ]
+        paths = [call.path for call in (unfilled_probe.call, unfilled_probe.read_back_call) if call]
+        for name in (
+            *find_malformed_placeholders(*paths, *unfilled_probe.headers.values()),
+            *(name for name in find_malformed_placeholders(*body_and_expected_texts) if name in data_columns),
+        ):
+            raise ValueError(f"'{name}' cannot name a placeholder; use only letters, digits, spaces, '.', '-' and '_'")
         if unfilled_probe.read_back_call:
             placeholder_names += [
                 name
@@ -165,11 +178,17 @@ class RequestTemplate:
         for name in placeholder_names:
             if name.startswith(ENV_PLACEHOLDER_PREFIX):
                 raise ValueError(f"'{name}' is a secret, and is allowed only in headers=")
+            if name.startswith(RESPONSE_PLACEHOLDER_PREFIX) and name not in known_names:
+                raise ValueError(f"'{name}' is a field of a write's response, and is allowed only in read_back=")
             if name not in known_names:
                 hint = format_suggestion(name, known_names, keep_separators=True)
                 raise ValueError(
                     f"unknown placeholder '{name}'{hint} Known: {', '.join(known_names)}; data= adds columns"
                 )
+
+
+def generate_unique_value() -> str:
+    return str(UNIQUE_VALUE_LOWER_BOUND + secrets.randbelow(9 * UNIQUE_VALUE_LOWER_BOUND))
 
 
 def fill_path_placeholders(call: HttpCall, placeholder_values: Mapping[str, str]) -> HttpCall:

@@ -8,27 +8,36 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 
 from sage_results.recording.events import Event
+from SageLibrary.application.services.capacity import MAX_FAILED_REQUEST_FRACTION
 from SageLibrary.application.services.probe import REQUEST_TIMEOUT_SECONDS, Endpoint, Probe
 from SageLibrary.application.services.read_back import SentWrite, WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.request_template import RequestTemplate
 from SageLibrary.waiting import scale_seconds
+from SageLibrary.work.recovery import RECOVERED_TRAFFIC_SECONDS
 
 SERVE_ERROR_STATUSES = {408, 500, 503}
 """The HTTP statuses that Serve returns when a replica times out, dies or is overloaded."""
+MAX_EXTRA_REQUESTS = 32
 
 
 class TrafficGenerator:
     """Sends requests at a steady rate, without waiting for earlier responses.
 
-    The sending threads inherit the network namespace of the thread that creates this object. That thread must therefore
-    be able to reach the nodes.
+    The sending threads inherit the network namespace of the threads that create and call this object. Those threads
+    must therefore be able to reach the nodes.
     """
 
     def __init__(self, request_mix: RequestMix, endpoint: Endpoint, write_verifier: WriteVerifier) -> None:
         self._request_mix, self._endpoint, self._write_verifier = request_mix, endpoint, write_verifier
         self._events: list[Event] = []
-        self._writes: list[SentWrite] = []
+        self.writes: list[SentWrite] = []
+        self._outcomes: list[tuple[float, bool]] = []
+        """When each finished request was sent, and whether it was answered."""
+        self._request_numbers, self._template_lock = count(1), threading.Lock()
+        self._pool = ThreadPoolExecutor(
+            max_workers=int(request_mix.rate * REQUEST_TIMEOUT_SECONDS) + MAX_EXTRA_REQUESTS
+        )
         self._stop_requested = threading.Event()
         self._record_event("begun", is_service=True)
         self._sender_thread = threading.Thread(target=self._send_until_stopped, name="traffic", daemon=True)
@@ -41,37 +50,50 @@ class TrafficGenerator:
         """
         self._stop_requested.set()
         self._sender_thread.join()
+        self._pool.shutdown()
         self._record_event("over")
-        return self._events + self._write_verifier.verify(self._writes, self._endpoint)
+        return self._events + self._write_verifier.verify(self.writes, self._endpoint)
+
+    def send_writes(self) -> None:
+        """Send each kind of write once, out of turn, so that even a rare one meets a fault."""
+        for template in self._request_mix.templates_with_read_back:
+            self._submit(template)
+
+    def is_answering(self, start_time: float) -> bool:
+        """Return whether the service has answered the last seconds of the requests sent since ``start_time``."""
+        required_count = max(1, round(RECOVERED_TRAFFIC_SECONDS * self._request_mix.rate))
+        outcomes = [is_answered for sent_at, is_answered in self._outcomes if sent_at >= start_time][-required_count:]
+        return outcomes.count(True) >= (1 - MAX_FAILED_REQUEST_FRACTION) * required_count
 
     def _send_until_stopped(self) -> None:
         start_time, request_interval_seconds = time.monotonic(), scale_seconds(1 / self._request_mix.rate)
-        with ThreadPoolExecutor(max_workers=int(self._request_mix.rate * REQUEST_TIMEOUT_SECONDS) + 2) as pool:
-            for request_number in count(1):
-                template = self._request_mix.next_template()
-                probe = template.next_probe()
-                request_label = f"request {request_number}" + (
-                    f" ({probe.call})" if str(probe.call) != self._request_mix.name else ""
-                )
-                # Stalls are measured per key, so that a health check cannot hide a hanging write.
-                stall_tracking_key = str(template.unfilled_probe.call) if len(self._request_mix.templates) > 1 else ""
-                self._record_event(
-                    "asked",
-                    request=request_label,
-                    key=stall_tracking_key,
-                    expects=probe.expected_text or None,
-                    again=True,
-                )
-                pool.submit(self._send, request_label, template, probe)
-                if self._stop_requested.wait(
-                    max(0.0, start_time + request_number * request_interval_seconds - time.monotonic())
-                ):
-                    break
+        for sent_count in count(1):
+            self._submit(self._request_mix.next_template())
+            next_time = start_time + sent_count * request_interval_seconds
+            if self._stop_requested.wait(max(0.0, next_time - time.monotonic())):
+                break
+
+    def _submit(self, template: RequestTemplate) -> None:
+        with self._template_lock:
+            probe, request_number = template.next_probe(), next(self._request_numbers)
+        request_label = f"request {request_number}" + f" ({probe.call})" * (str(probe.call) != self._request_mix.name)
+        # Stalls are measured per key, so that a health check cannot hide a hanging write.
+        stall_tracking_key = str(template.unfilled_probe.call) if len(self._request_mix.templates) > 1 else ""
+        self._record_event(
+            "asked",
+            request=request_label,
+            key=stall_tracking_key,
+            expects=probe.expected_text or None,
+            again=True,
+            write=bool(probe.read_back_call),
+        )
+        self._pool.submit(self._send, request_label, template, probe)
 
     def _send(self, request_label: str, template: RequestTemplate, probe: Probe) -> None:
-        response = probe.send(self._endpoint)
+        sent_at, response = time.monotonic(), probe.send(self._endpoint)
+        self._outcomes.append((sent_at, response.status == probe.expected_status))
         if probe.read_back_call:
-            self._writes.append(SentWrite(request_label, template, probe, response))
+            self.writes.append(SentWrite(request_label, template, probe, response))
         if response.status != probe.expected_status:
             is_serve_error = response.status in SERVE_ERROR_STATUSES
             self._record_event(

@@ -6,6 +6,7 @@ import json
 import time
 
 from sage_results.recording.events import Event, parse_events
+from sage_results.recording.verdict import DeadlineError
 from SageLibrary.application.services.serve_status import ServeStatus
 from SageLibrary.application.spec.service import Service
 from SageLibrary.application.staging import StagedApplication
@@ -51,7 +52,7 @@ class Upgrade:
         last_event = next(filter(_is_upgrade_finished, events), events[-1])
         status = ServeStatus(last_event.details["status"])
         if not _is_upgrade_finished(last_event):
-            raise AssertionError(
+            raise DeadlineError(
                 f"the upgrade to {self._version_name} did not finish within {timeout_seconds:g} s: {status}; "
                 "give the cluster room for the new replicas, or raise timeout="
             )

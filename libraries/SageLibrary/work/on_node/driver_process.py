@@ -125,11 +125,12 @@ def _read_matching_files(directory: Path, pattern: str) -> dict[str, str]:
     """Return the base64-encoded contents of the files that match a glob pattern, keyed by path.
 
     Once the total size exceeds MAX_TOTAL_RESULT_BYTES, each remaining file is represented by its SHA-256 checksum
-    instead of its contents.
+    instead of its contents. A file is left out if it has not changed since ``stale.json`` listed it.
     """
+    stale_files = json.loads(_read_file_or_empty(directory.parent, "stale.json") or "{}")
     files, bytes_left = {}, MAX_TOTAL_RESULT_BYTES
     for name in sorted(glob.glob(str(Path(glob.escape(str(directory)), pattern)), recursive=True)):  # noqa: PTH207 - it may be absolute
-        if Path(name).is_file():
+        if Path(name).is_file() and Path(name).stat().st_ctime_ns != stale_files.get(name):
             data = Path(name).read_bytes()
             bytes_left -= len(data)
             content = data if bytes_left >= 0 else f"sha256 {hashlib.sha256(data).hexdigest()}".encode()

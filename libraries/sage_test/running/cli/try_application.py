@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from sage_test.trial.request import Trial
     from sage_test.trial.search import RandomFaultSearch
 
-TRIAL_CONSOLE_OPTIONS = ("--console", "sage_test.running.trial_console.TrialProgress")
+TRIAL_CONSOLE_OPTIONS = ("--console", "sage_test.running.trial_console.TrialProgress", "--maxerrorlines", "NONE")
 GENERATED_SUITE_FILE_NAME = "try.robot"
 
 

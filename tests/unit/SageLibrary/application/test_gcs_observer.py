@@ -8,14 +8,14 @@ from ray.core.generated import common_pb2, gcs_pb2
 from SageLibrary.application.on_node.gcs_observer import GcsReader
 
 
-def make_attempt(error=None, name="step", task_type="NORMAL_TASK", attempt_number=0):
+def make_attempt(error=None, name="step", task_type="NORMAL_TASK", attempt_number=0, task_id=b"task", parent=b"", at=1):
     return gcs_pb2.TaskEvents(
-        task_id=b"task",
+        task_id=task_id,
         job_id=b"job",
         attempt_number=attempt_number,
-        task_info={"func_or_class_name": name, "type": task_type},
+        task_info={"func_or_class_name": name, "type": task_type, "parent_task_id": parent},
         state_updates={
-            "state_ts_ns": {common_pb2.FAILED if error else common_pb2.FINISHED: 1},
+            "state_ts_ns": {common_pb2.FAILED if error else common_pb2.FINISHED: at},
             "error_info": {"error_type": error} if error else None,
         },
     ).SerializeToString()
@@ -61,3 +61,14 @@ def test_other_attempts_are_not_interrupted_tasks(count_outcomes, attempt):
 def test_an_exception_is_told_apart_from_a_death(count_outcomes, error, raised):
     counts = count_outcomes(make_attempt(error))
     assert (counts["failed"], counts["raised"]) == ({"step": 1}, raised)
+
+
+@pytest.mark.parametrize(("submitted_at", "failed"), [(2, {}), (6, {"child": 1, "grandchild": 1})])
+def test_the_children_of_a_retried_attempt_are_not_lost(count_outcomes, submitted_at, failed):
+    counts = count_outcomes(
+        make_attempt("NODE_DIED"),
+        make_attempt(attempt_number=1, at=5),
+        make_attempt("WORKER_DIED", "child", task_id=b"child", parent=b"task", at=submitted_at),
+        make_attempt("WORKER_DIED", "grandchild", task_id=b"grandchild", parent=b"child", at=submitted_at + 1),
+    )
+    assert counts["failed"] == failed

@@ -20,7 +20,7 @@ def check_hit(kind, spans):
     return job._were_targets_busy_at_injection(injection, run)
 
 
-@pytest.mark.parametrize("kind", ["memory hog", "disk full", "shared directory full"])
+@pytest.mark.parametrize("kind", ["memory hog", "disk full", "shared directory full", "isolated"])
 def test_work_that_ends_during_the_fill_is_inconclusive(kind):
     with pytest.raises(InconclusiveError, match=f"'{kind}' took 8.0 s to reach its full effect"):
         check_hit(kind, {"worker-1": [(100.0, 110.0)]})

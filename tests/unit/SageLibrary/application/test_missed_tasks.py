@@ -102,12 +102,14 @@ def test_a_job_without_task_events_is_not_repeated(count_runs):
     assert count_runs("power cut", {}, LOST) == 1
 
 
-def test_tasks_that_always_end_in_time_are_tried_at_most_three_times(count_runs):
-    assert count_runs("raylet killed", *[UNHARMED] * 9) in {2, 3}
+@pytest.mark.parametrize("kind", ["raylet killed", "worker process killed"])
+def test_tasks_that_end_in_time_three_times_prove_nothing(count_runs, kind):
+    with pytest.raises(InconclusiveError, match=r"never hit task step|interrupted no task"):
+        count_runs(kind, *[UNHARMED] * 3)
 
 
 @pytest.mark.parametrize("count_runs", [EACH_COMPONENT], indirect=True, ids=str)
 def test_a_job_of_a_few_instant_tasks_passes_only_if_one_was_interrupted(count_runs):
     assert count_runs("raylet killed", UNHARMED, RETRIED, started=103.9) == 2
-    with pytest.raises(InconclusiveError, match="hit none of the job's tasks"):
-        count_runs("raylet killed", UNHARMED, UNHARMED, started=103.9)
+    with pytest.raises(InconclusiveError, match="interrupted no task"):
+        count_runs("raylet killed", UNHARMED, UNHARMED, UNHARMED, started=103.9)

@@ -21,7 +21,7 @@ from SageLibrary.application.services.traffic import TrafficGenerator
 from SageLibrary.work.history import build_history, fault_to_event, make_promises_event
 from SageLibrary.work.judge import evaluate_history
 from SageLibrary.work.promise import Promise
-from SageLibrary.work.writes import WRITE_PROMISE_PHRASES
+from SageLibrary.work.writes import LOSE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE
 
 READS = ["/all", "/search/{{unique}}", "/one/{{response.id}}"]
 
@@ -57,7 +57,13 @@ def judged(monkeypatch):
         vars(server).update(behaviour)
         events = TrafficGenerator(mix, server.server_address, reader).stop()
         return evaluate_history(
-            build_history([*events, *map(fault_to_event, faults), make_promises_event(0, WRITE_PROMISE_PHRASES)])
+            build_history(
+                [
+                    *events,
+                    *map(fault_to_event, faults),
+                    make_promises_event(0, [LOSE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE]),
+                ]
+            )
         )
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Store) as server:
@@ -94,7 +100,7 @@ def test_a_write_that_timed_out_may_be_stored_or_not(judged, copies):
 
 
 def test_a_write_may_become_visible_late(judged):
-    judged("/all", read_statuses=iter([404])).raise_unless_passed()
+    judged("/all", read_statuses=iter([404, 404])).raise_unless_passed()
 
 
 def test_an_unreadable_write_is_not_called_lost(judged):

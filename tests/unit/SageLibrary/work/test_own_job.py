@@ -30,8 +30,8 @@ ray.exceptions.ActorDiedError: The actor died unexpectedly before finishing this
             ProgramResult(1, "0%", TRACE),
             "it ended with status 1: ray.exceptions.ActorDiedError: The actor died unexpectedly before finishing this "
             "task.\n"
-            "  -> an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed "
-            "twice",
+            "  -> actor Progress was away: give it max_restarts, and its calls max_task_retries if they may be "
+            "executed twice; a restart loses its state, unless its constructor restores it",
         ),
     ],
 )

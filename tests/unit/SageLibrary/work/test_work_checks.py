@@ -50,6 +50,7 @@ def check_failed(written: Written) -> None:
     written.add(110, CHECK_FAILED_EVENT, message="the check ended with status 1")
 
 
+ALL_CHECKS = [check for name, check in vars(checks).items() if name.startswith("find_")]
 SPOILT = {
     checks.find_reported_check_failures: check_failed,
     checks.find_early_exits: driver_died,
@@ -63,7 +64,7 @@ SPOILT = {
 
 
 def test_each_check_has_a_history_that_it_must_find() -> None:
-    assert set(SPOILT) == set(checks.INVARIANT_CHECKS)
+    assert set(SPOILT) == set(ALL_CHECKS)
 
 
 @given(good())
@@ -79,7 +80,7 @@ def test_what_was_spoilt_is_found_by_its_check_alone(
     spoil(written)
     history = written.as_history()
     assert list(check(history))
-    assert not [found for other in checks.INVARIANT_CHECKS if other is not check for found in other(history)]
+    assert not [found for other in ALL_CHECKS if other is not check for found in other(history)]
 
 
 @given(st.integers(1, 60))

@@ -1,0 +1,37 @@
+"""Exit with 0 as soon as this node runs a task or an actor of an application, or with 1 after a time limit.
+
+Usage: await_work.py IGNORE_PATTERN SECONDS
+
+A worker process has a task's name in its title only while the task runs, which can be less than a millisecond.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import time
+from pathlib import Path
+
+SAMPLE_INTERVAL_SECONDS = 0.001
+
+
+def read_title(process: Path) -> str:
+    try:
+        return (process / "cmdline").read_bytes().decode(errors="replace")
+    except OSError:
+        return ""
+
+
+def main(ignore_pattern: str, seconds: str) -> int:
+    workers = [process for process in Path("/proc").glob("[0-9]*") if read_title(process).startswith("ray::")]
+    busy_title = re.compile(f"ray::(?!{ignore_pattern})")
+    deadline = time.monotonic() + float(seconds)
+    while time.monotonic() < deadline:
+        if any(busy_title.match(read_title(worker)) for worker in workers):
+            return 0
+        time.sleep(SAMPLE_INTERVAL_SECONDS)
+    return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

@@ -1,0 +1,301 @@
+"""Deploy a user's Ray Serve application, and follow the state of its replicas."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from datetime import timedelta
+
+from robot.api import logger
+
+from sage_cli.waiting import Deadline, wait_while
+from sage_results.recording.events import Event, parse_events
+from sage_results.recording.findings import append_advice
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
+from sage_results.recording.verdict import ApplicationError, DeadlineError, InconclusiveError
+from SageLibrary.application.advice import RunConditions, get_error_advice
+from SageLibrary.application.components import (
+    Placement,
+    PlacementHistory,
+)
+from SageLibrary.application.gcs_watch import GcsMonitor
+from SageLibrary.application.packages import REQUIREMENTS_KEY
+from SageLibrary.application.services.access_log import strip_successful_requests
+from SageLibrary.application.services.probe import Endpoint
+from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.services.serve_status import ServeStatus
+from SageLibrary.application.services.upgrade import Upgrade
+from SageLibrary.application.shortage import describe_persistent_resource_shortage
+from SageLibrary.application.spec.service import Service
+from SageLibrary.application.spec.sources import SHARED_DIR_ENV_VAR
+from SageLibrary.application.staging import (
+    NODE_SCRIPTS_DIRECTORY,
+    StagedApplication,
+    ensure_cluster_ready,
+    get_node_names_by_address,
+    list_cluster_nodes,
+    start_gcs_monitor,
+)
+from SageLibrary.context import Context
+from SageLibrary.ray_processes import kill_replicas, list_ray_worker_titles, list_replica_deployment_names
+from SageLibrary.redaction import redact
+from SageLibrary.waiting import scale_seconds
+from SageLibrary.work import history
+from SageLibrary.work.driver import Driver, ProgramProgress
+from SageLibrary.work.running import parse_node_events
+
+SERVE_DRIVER_PATH = NODE_SCRIPTS_DIRECTORY / "sage_serve_driver.py"
+REPLICA_RECOVERY_TIMEOUT_SECONDS = 120.0
+"""How long to wait for lost replicas to be replaced, unless the test sets a longer limit."""
+SHUTDOWN_TIMEOUT_SECONDS = 45.0
+FIRST_RESPONSE_TIMEOUT_SECONDS = 10.0
+POLL_SECONDS = 1.0
+MAX_ERROR_MESSAGE_LINES = 12
+
+
+class ServiceDeployment:
+    """A Ray Serve application on the cluster, which stays deployed until the current test or suite ends."""
+
+    def __init__(self, context: Context, service: Service, request_mix: RequestMix, timeout: timedelta) -> None:
+        """Deploy the service, and wait for its first correct response. Raises ApplicationError if it fails."""
+        self._context, self._service, self._request_mix = context, service, request_mix
+        self._deploy_timeout_seconds = scale_seconds(timeout)
+        needs_shared_directory = SHARED_DIR_ENV_VAR in " ".join(service.sources.environment.values())
+        self.staged_application = StagedApplication(
+            context, service.sources, needs_shared_directory=needs_shared_directory
+        )
+        self._driver: Driver | None = None
+        self._driver_progress = ProgramProgress(is_running=False, output="", errors="")
+        self.is_upgraded = False
+        self._multi_node_deployments: set[str] = set()
+        """The deployments that began with replicas on several nodes."""
+        context.cleanups.add(self.shut_down)
+        self.deploy()
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the driver that holds the application was running when it was last polled."""
+        return self._driver_progress.is_running
+
+    def shut_down(self) -> None:
+        """Shut the service down if it is running."""
+        driver, self._driver = self._driver, None
+        if driver:
+            driver.stop_and_wait(scale_seconds(SHUTDOWN_TIMEOUT_SECONDS))
+
+    def prepare_upgrade(self, version: str) -> Upgrade:
+        config = self._context.cluster.config
+        old_requirements = config.get(REQUIREMENTS_KEY)
+        upgrade = Upgrade(self._context, self._service.load_next_version(version), self.staged_application)
+        if config.get(REQUIREMENTS_KEY) != old_requirements:  # the cluster was restarted
+            self.shut_down()
+        return upgrade
+
+    def start_upgrade(self, upgrade: Upgrade) -> Event:
+        """Start Serve's rolling update, and return an event that records when it began."""
+        self.is_upgraded = True
+        return upgrade.start_rollout(self._require_driver())
+
+    def await_upgrade(self, upgrade: Upgrade) -> Event:
+        """Wait for the rolling update, and return an event with its result. Raises DeadlineError on timeout."""
+        event = upgrade.await_rollout(self._require_driver(), self._deploy_timeout_seconds)
+        self._driver_progress = self._require_driver().poll_progress()
+        return event
+
+    def replace_replicas(self) -> str:
+        """Kill all replicas, and wait for new ones. Return what is wrong with those, or an empty string."""
+        logger.info(f"{KEYWORD_PROGRESS_PREFIX}replacing the replicas, to read the writes from their store")
+        for node in list_cluster_nodes(self._context):
+            kill_replicas(node)
+        timeout_seconds = max(self._deploy_timeout_seconds, scale_seconds(REPLICA_RECOVERY_TIMEOUT_SECONDS))
+        if not self.await_replicas(timeout_seconds):
+            return f"they did not start: {self.describe_status()}"
+        problem = self.await_correct_responses(self.choose_endpoint(), REPLICA_RECOVERY_TIMEOUT_SECONDS / 2)
+        return problem and f"they answered {problem}"
+
+    def count_replicas_by_deployment(self) -> dict[str, Counter[str]]:
+        replica_counts: dict[str, Counter[str]] = defaultdict(Counter)
+        for node in list_cluster_nodes(self._context):
+            for name in list_replica_deployment_names(node):
+                replica_counts[name][node.name] += 1
+        return replica_counts
+
+    def find_deployments_left_on_one_node(self) -> list[str]:
+        """Return the deployments whose replicas started on several nodes but now all run on one node.
+
+        This can happen after a fault, because Serve does not rebalance replicas.
+        """
+        replica_counts = self.count_replicas_by_deployment()
+        return sorted(
+            name
+            for name in self._multi_node_deployments
+            if len(replica_counts[name]) == 1 < replica_counts[name].total()
+        )
+
+    def query_actor_placement(self) -> Placement:
+        if self.status.uses_autoscaling:  # the service may have scaled to zero
+            self.await_correct_responses(self.choose_endpoint())
+        gcs_monitor = start_gcs_monitor(self._context, include_existing_jobs=True)
+        try:
+            return PlacementHistory.from_events(
+                gcs_monitor.wait_for_events(), {}, get_node_names_by_address(self._context)
+            ).latest_placement
+        finally:
+            gcs_monitor.stop()
+
+    def deploy(self) -> None:
+        self.shut_down()
+        ensure_cluster_ready(self._context)
+        self.is_upgraded = False
+        logger.info(f"{KEYWORD_PROGRESS_PREFIX}deploying the service")
+        config = json.dumps(
+            self._service.build_serve_config(self.staged_application.archive_uri, self.staged_application.environment),
+            default=str,
+        )
+        self._driver = self.staged_application.start_command_on_head(
+            f"python -m {SERVE_DRIVER_PATH.stem} {self._service.program}",
+            [SERVE_DRIVER_PATH],
+            {"SAGE_SERVE_CONFIG": config},
+        )
+        self._driver_progress = ProgramProgress(is_running=True, output="", errors="")
+        gcs_monitor = start_gcs_monitor(self._context, include_existing_jobs=True)
+        try:
+            if not self.await_replicas(self._deploy_timeout_seconds, gcs_monitor):
+                is_still_starting = (
+                    self._driver_progress.is_running and not self.status.has_failed and not self.status.messages
+                )
+                timeout_phrase = f" within {self._deploy_timeout_seconds:g} s" if is_still_starting else ""
+                raise (DeadlineError if is_still_starting else ApplicationError)(
+                    f"the application {self._service.name} did not start{timeout_phrase}, without any fault: "
+                    + self.describe_status(RunConditions.NO_FAULT)
+                )
+            if problem := self.await_correct_responses(self.choose_endpoint()):
+                message = f"without any fault, {self._service.name} answered {problem}"
+                raise ApplicationError(
+                    append_advice(message, "check the request in ask= and body=, and its answer in expect=")
+                )
+        finally:
+            gcs_monitor.stop()
+            self.record_output_in_timeline()
+        self._multi_node_deployments = {
+            name for name, nodes in self.count_replicas_by_deployment().items() if len(nodes) > 1
+        }
+
+    def await_correct_responses(
+        self, endpoint: Endpoint, timeout_seconds: float = FIRST_RESPONSE_TIMEOUT_SECONDS, rounds: int = 1
+    ) -> str:
+        """Wait until the service answers every request correctly ``rounds`` times in a row.
+
+        Return an empty string on success, or a description of the wrong response on timeout.
+        """
+
+        def describe_wrong_response() -> str:
+            problems = (
+                request.describe_response_problem(request.send(endpoint), is_upgraded=self.is_upgraded)
+                for request in self._request_mix.iter_probes(rounds)
+            )
+            return next(filter(None, problems), "")
+
+        return wait_while(
+            describe_wrong_response,
+            Deadline(scale_seconds(timeout_seconds)),
+            interval_seconds=scale_seconds(POLL_SECONDS / 4),
+        )
+
+    def await_replicas(self, timeout_seconds: float, gcs_monitor: GcsMonitor | None = None) -> bool:
+        """Wait until all replicas are running. Return whether that happened within ``timeout_seconds``.
+
+        Serve is slow to notice a lost replica, so the processes on the nodes are checked in addition to Serve's status.
+        """
+        deadline = Deadline(timeout_seconds)
+        while self._driver:
+            replica_process_count = sum(
+                len(list_replica_deployment_names(node)) for node in list_cluster_nodes(self._context)
+            )
+            self._driver_progress = self._driver.poll_progress()
+            status = self.status
+            if (
+                self._driver_progress.is_running
+                and status.is_fully_running
+                and replica_process_count >= status.running_replica_count
+            ):
+                return True
+            if not self._driver_progress.is_running or status.has_failed or deadline.has_expired():
+                break
+            if gcs_monitor and (
+                resource_shortage := describe_persistent_resource_shortage(gcs_monitor.read_events(), is_service=True)
+            ):
+                raise InconclusiveError(
+                    f"the application {self._service.name} does not fit this lab: {resource_shortage}"
+                )
+            self._driver.poll_progress(scale_seconds(2 * POLL_SECONDS), len(self._driver_progress.output))
+        return False
+
+    def await_replica_recovery(self, timeout_seconds: float) -> Event:
+        if not self.await_replicas(timeout_seconds):
+            return Event(time.monotonic(), history.REPLICAS_MISSING_EVENT, "", {})
+        recovered_at = parse_node_events(self._context.lab, "head", self._driver_progress.output)[-1].at
+        return Event(recovered_at, history.REPLICAS_RESTORED_EVENT, "", {})
+
+    @property
+    def status(self) -> ServeStatus:
+        events = parse_events(self._driver_progress.output).events
+        return ServeStatus(events[-1].details["status"] if events else {})
+
+    def choose_endpoint(self, targets: Sequence[str] = ()) -> Endpoint:
+        events = parse_events(self._driver_progress.output).events
+        return self._find_unaffected_proxy(targets), int(
+            (events and events[-1].details.get("port")) or self._service.port
+        )
+
+    def describe_status(self, conditions: RunConditions = RunConditions.FAULT) -> str:
+        """Describe the service's status, with the last lines of its error messages and any advice."""
+        reason = redact(self.status.messages if self._driver_progress.is_running else self._driver_progress.errors)
+        status = str(self.status) if self._driver_progress.is_running else "Serve has ended"
+        return append_advice(
+            "\n".join([status, *reason.strip().splitlines()[-MAX_ERROR_MESSAGE_LINES:]]),
+            *get_error_advice(reason, conditions),
+        )
+
+    def count_max_replicas_per_node(self, target_nodes: Sequence[str]) -> Counter[str]:
+        """Map each Serve deployment to the largest number of its replicas on any single node.
+
+        Only deployments whose replicas all run on ``target_nodes`` are included.
+        """
+        replica_counts = self.count_replicas_by_deployment()
+        return Counter(
+            {
+                name: max(counts_by_node.values())
+                for name, counts_by_node in replica_counts.items()
+                if counts_by_node.keys() <= set(target_nodes)
+            }
+        )
+
+    def record_output_in_timeline(self) -> None:
+        output = strip_successful_requests(redact(self._driver_progress.errors))
+        self._context.timeline.record_output(f"service {self._service.name}", output)
+
+    def _find_unaffected_proxy(self, targets: Sequence[str]) -> str:
+        """Return the address of a Serve proxy that the fault does not target.
+
+        This imitates a load balancer that avoids failed nodes. If every node is targeted, the head's address is
+        returned.
+        """
+        head, *_ = nodes = list_cluster_nodes(self._context)
+        unaffected_nodes = [node for node in nodes if node.name not in targets]
+        if head in unaffected_nodes or not unaffected_nodes:
+            return head.cluster_address
+        for node in unaffected_nodes:
+            if any(title.startswith(("ProxyActor", "HAProxyManager")) for title in list_ray_worker_titles(node)):
+                return node.cluster_address
+        raise InconclusiveError(
+            f"no node outside of {', '.join(targets)} has a proxy to send requests to; "
+            "set proxy_location to EveryNode, and have a replica on a worker, as with head.num_cpus=0"
+        )
+
+    def _require_driver(self) -> Driver:
+        if self._driver is None:
+            raise AssertionError("the service has been shut down; use 'Serve Application' again")
+        return self._driver

@@ -1,0 +1,204 @@
+"""Send requests to a deployed service during one fault, and record the evidence for its promises."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import asdict, dataclass
+from datetime import timedelta
+
+from robot.api import logger
+
+from sage_cli.waiting import Deadline, poll
+from sage_lab.providers import Machine
+from sage_results.recording.events import Event
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
+from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check_command
+from SageLibrary.application.services.answers import AnswerChecker
+from SageLibrary.application.services.deployment import (
+    FIRST_RESPONSE_TIMEOUT_SECONDS,
+    POLL_SECONDS,
+    REPLICA_RECOVERY_TIMEOUT_SECONDS,
+    ServiceDeployment,
+)
+from SageLibrary.application.services.read_back import READ_BACK_TIMEOUT_SECONDS, WriteVerifier
+from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.services.traffic import TrafficGenerator
+from SageLibrary.application.services.upgrade import Upgrade
+from SageLibrary.application.staging import (
+    NODE_SCRIPTS_DIRECTORY,
+)
+from SageLibrary.arguments.faults import NO_FAULT
+from SageLibrary.arguments.row import ScenarioRow
+from SageLibrary.context import Context
+from SageLibrary.ray_processes import (
+    NON_APPLICATION_TITLE_PATTERN,
+)
+from SageLibrary.steps.dependencies import get_dependency_environ
+from SageLibrary.steps.work import WorkloadRunner
+from SageLibrary.waiting import scale_seconds
+from SageLibrary.work import history
+from SageLibrary.work.judge import WorkloadEvaluation
+from SageLibrary.work.promise import Promise
+from SageLibrary.work.recovery import RECOVERED_TRAFFIC_SECONDS
+from SageLibrary.work.writes import WRITE_PROMISE_PHRASES
+
+RECONNECT_TIMEOUT_SECONDS = 60.0
+"""How long a service with all its replicas may take to answer again, unless the test allows a longer stall."""
+WORK_SAMPLE_SECONDS = 1.0
+
+
+@dataclass(frozen=True)
+class ServiceUnderTest:
+    """A deployed service, with its requests and the means to read their writes back."""
+
+    context: Context
+    deployment: ServiceDeployment
+    request_mix: RequestMix
+    write_verifier: WriteVerifier
+
+
+def _is_running_application_code(node: Machine) -> bool:
+    """Return whether a node has a replica or an actor, or runs a task. A task that has ended does not count."""
+    script = (NODE_SCRIPTS_DIRECTORY / "await_work.py").read_text("utf-8")
+    argv = [node.python, "-S", "-c", script, NON_APPLICATION_TITLE_PATTERN, str(scale_seconds(WORK_SAMPLE_SECONDS))]
+    return not node.run(argv).returncode
+
+
+class ServiceScenario:
+    """One run of a row, whose target is resolved to nodes."""
+
+    def __init__(
+        self, service: ServiceUnderTest, row: ScenarioRow, promises: Sequence[Promise], upgrade: Upgrade | None
+    ) -> None:
+        self._service, self._row, self._promises, self._upgrade = service, row, promises, upgrade
+        self._context, self._deployment = service.context, service.deployment
+        self.targets = [] if row.faults == NO_FAULT else row.target.nodes(self._context.lab.nodes)
+        self.runner = WorkloadRunner(self._context, _is_running_application_code)
+        self._endpoint = self._deployment.choose_endpoint(self.targets)
+        self._is_disturbed = bool(self.targets or upgrade)
+        self._checks_writes = any(promise.phrase in WRITE_PROMISE_PHRASES for promise in promises)
+        self._recovery_deadline: Deadline | None = None
+
+    def run(self, baseline: history.History | None) -> WorkloadEvaluation:
+        """Inject and heal the row's faults under traffic, and return the evaluation of the recorded history."""
+        logger.info(
+            f"{KEYWORD_PROGRESS_PREFIX}sending requests"
+            + f", with the fault on {self._row.target}" * bool(self.targets)
+        )
+        try:
+            return self.runner.run_under_faults(
+                self._start_traffic,
+                self._promises,
+                lambda: self._inject_faults(baseline),
+                self._await_recovery,
+                self._check_afterwards,
+            )
+        finally:
+            self._deployment.record_output_in_timeline()
+
+    def _start_traffic(self) -> TrafficGenerator:
+        if self._deployment.status.uses_autoscaling:  # the service may have scaled to zero
+            self._deployment.await_correct_responses(self._endpoint)
+        self._traffic = TrafficGenerator(self._service.request_mix, self._endpoint, self._service.write_verifier)
+        return self._traffic
+
+    def _inject_faults(self, baseline: history.History | None) -> None:
+        def send_writes(_: Sequence[str] = ()) -> None:
+            if self._checks_writes and self.targets:
+                self._traffic.send_writes()
+
+        def run_during_fault() -> None:
+            send_writes()
+            self._run_check(self._row.check_during_fault, DURING_FAULT_LABEL)
+
+        self._service.write_verifier.reread_trial_writes(self._endpoint)
+        if baseline:
+            self.runner.record_event(history.make_baseline_event(time.monotonic(), baseline))
+        if self._upgrade:
+            self.runner.record_event(self._deployment.start_upgrade(self._upgrade))
+        self._context.fault_observers.append(send_writes)
+        try:
+            self.runner.inject_scenario_faults(self._row, *self._promises, run_during_fault=run_during_fault)
+        finally:
+            self._context.fault_observers.remove(send_writes)
+
+    def _await_recovery(self) -> None:
+        if self._upgrade:
+            self.runner.record_event(rollout_end_event := self._deployment.await_upgrade(self._upgrade))
+            if rollout_end_event.name != history.UPGRADE_ENDED_EVENT:
+                return
+        recovery_limits = (promise.max_replica_recovery_time for promise in self._promises)
+        self.runner.record_event(
+            self._deployment.await_replica_recovery(_choose_timeout(REPLICA_RECOVERY_TIMEOUT_SECONDS, recovery_limits))
+        )
+        if self._deployment.is_running:
+            # Serve's status shows neither a dead connection to a database nor a handle to a dead actor.
+            stall_limits = (promise.max_stall_duration for promise in self._promises)
+            start_time, self._recovery_deadline = (
+                time.monotonic(),
+                Deadline(
+                    _choose_timeout(RECONNECT_TIMEOUT_SECONDS, stall_limits)
+                    if self._is_disturbed
+                    else scale_seconds(RECOVERED_TRAFFIC_SECONDS)
+                ),
+            )
+            poll(
+                lambda: self._traffic.is_answering(start_time),
+                self._recovery_deadline,
+                interval_seconds=scale_seconds(POLL_SECONDS / 4),
+            )
+        if not self._is_disturbed:
+            self._service.write_verifier.reread_trial_writes(self._endpoint)
+        self._record_event("driver ended", "head", said=self._deployment.describe_status())
+
+    def _check_afterwards(self) -> None:
+        """Collect the evidence that needs a quiet service. New replicas come last, as they would hide a broken one."""
+        grace_period = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS))
+        if self._recovery_deadline:
+            checker = AnswerChecker(self._service.request_mix, self._endpoint, is_upgraded=self._deployment.is_upgraded)
+            seconds = max(self._recovery_deadline.remaining_seconds(), scale_seconds(FIRST_RESPONSE_TIMEOUT_SECONDS))
+            final_check = checker.check(seconds, is_after_fault=self._is_disturbed)
+            self._record_event(history.FINAL_CHECK_EVENT, result=asdict(final_check))
+        self._run_check(self._row.check_after_recovery, AFTER_RECOVERY_LABEL)
+        may_have_cached_writes = self._traffic.writes and (self._is_disturbed or self._context.dependencies)
+        if self._recovery_deadline and self._checks_writes and may_have_cached_writes:
+            # A service may store a write after acknowledging it; killing it sooner would be a fault of our own.
+            time.sleep(grace_period.remaining_seconds())
+            self._read_writes_through_new_replicas()
+
+    def _read_writes_through_new_replicas(self) -> None:
+        if problem := self._deployment.replace_replicas():
+            message = f"the replicas were replaced, to read the writes from their store, but {problem}"
+            self._record_event(history.CHECK_FAILED_EVENT, message=message)
+            return
+        events = self._service.write_verifier.verify(self._traffic.writes, self._deployment.choose_endpoint())
+        if not any(event.details["copies"] for event in events) and self._are_replicas_the_store():
+            self._record_event(history.WRITES_IN_REPLICAS_EVENT)
+            return
+        for event in events:
+            self._record_event(event.name, **event.details, new_replicas=True)
+
+    def _are_replicas_the_store(self) -> bool:
+        """Return whether the service has no dependency, and its writes end with its replicas even without faults."""
+        if self._context.dependencies:
+            return False
+        verifier = self._service.write_verifier
+        writes = verifier.send_writes(self._deployment.choose_endpoint())
+        time.sleep(scale_seconds(READ_BACK_TIMEOUT_SECONDS))
+        return not self._deployment.replace_replicas() and not any(
+            event.details["copies"] for event in verifier.verify(writes, self._deployment.choose_endpoint())
+        )
+
+    def _run_check(self, command: str, phase_label: str) -> None:
+        host, port = self._endpoint
+        environ = {**get_dependency_environ(self._context), "SERVICE_URL": f"http://{host}:{port}"}
+        if problem := run_check_command(command, environ, phase_label):
+            self._record_event(history.CHECK_FAILED_EVENT, message=problem)
+
+    def _record_event(self, name: str, node: str = "", **details: object) -> None:
+        self.runner.record_event(Event(time.monotonic(), name, node, details))
+
+
+def _choose_timeout(default_seconds: float, promised_limits: Iterable[timedelta | None]) -> float:
+    return max([scale_seconds(default_seconds), *(scale_seconds(limit) for limit in promised_limits if limit)])

@@ -1,0 +1,75 @@
+"""Dry-run checks of a row against what earlier steps have declared: its dependencies and its service's reads."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from robot import result, running
+
+from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.spec.job import Job
+from SageLibrary.application.spec.service import Service
+from SageLibrary.arguments.target import Target
+from SageLibrary.arguments.vocabulary import format_suggestion
+from SageLibrary.dependencies.definition import Dependency
+from SageLibrary.work.writes import WRITE_PROMISE_PHRASES
+
+
+@dataclass(frozen=True)
+class _Declarations:
+    """``is_complete`` is false after a step whose arguments are known only in a real run."""
+
+    dependencies: frozenset[str] = frozenset()
+    has_service_without_read_back: bool = False
+    is_complete: bool = True
+
+
+class DeclarationListener:
+    """Tracks what the current test and its suites' setups have declared."""
+
+    ROBOT_LISTENER_API_VERSION = 3
+
+    def __init__(self) -> None:
+        self._scopes = [_Declarations()]
+
+    def start_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
+        self._scopes.append(self._scopes[-1])
+
+    def end_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
+        # A suite that imports the library was started before this listener existed.
+        self._scopes = self._scopes[:-1] or [_Declarations()]
+
+    def start_test(self, _: running.TestCase, __: result.TestCase) -> None:
+        self._scopes.append(self._scopes[-1])
+
+    def end_test(self, _: running.TestCase, __: result.TestCase) -> None:
+        self._scopes.pop()
+
+    def mark_incomplete(self) -> None:
+        """Stop checking until the current test or suite ends, because a step could not be read."""
+        self._scopes[-1] = replace(self._scopes[-1], is_complete=False)
+
+    def check_step(self, arguments: Mapping[str, Any], declaration: object) -> None:
+        """Record what a step declares, and check what it uses. Raises ValueError for something undeclared.
+
+        ``declaration`` is what the step's own argument check has returned.
+        """
+        scope = self._scopes[-1]
+        match declaration:
+            case Dependency(name=name):
+                self._scopes[-1] = replace(scope, dependencies=scope.dependencies | {name})
+            case (Service(), RequestMix(templates_with_read_back=templates)):
+                self._scopes[-1] = replace(scope, has_service_without_read_back=not templates)
+            case Job():
+                self._scopes[-1] = replace(scope, has_service_without_read_back=False)
+        if not scope.is_complete:
+            return
+        for name in Target(arguments.get("target", "")).dependencies:
+            if name not in scope.dependencies:
+                hint = format_suggestion(name, scope.dependencies)
+                raise ValueError(f"unknown dependency '{name}'{hint} Use 'Start Dependency' first")
+        for promise in map(str, arguments.get("should", ())):
+            if promise in WRITE_PROMISE_PHRASES and scope.has_service_without_read_back:
+                raise ValueError(f"'{promise}' cannot be checked, because the service has no read_back=; add one")
