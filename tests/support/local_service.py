@@ -1,0 +1,116 @@
+"""Runs a row of a service's table against a server on loopback, with the nodes and Serve replaced."""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from datetime import timedelta
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
+from unittest.mock import MagicMock
+
+from sage_results.recording.events import Event
+from sage_results.recording.recording import Fault
+from SageLibrary.application.services import answers, probe
+from SageLibrary.application.services.read_back import WriteVerifier
+from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.services.scenario import ServiceScenario, ServiceUnderTest
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.moment import NO_DELAY
+from SageLibrary.arguments.row import ScenarioRow
+from SageLibrary.arguments.target import Target
+from SageLibrary.steps import work
+from SageLibrary.work import history
+from SageLibrary.work.promise import Promise
+
+
+class Shop:
+    """A correct service: POST /VALUE stores a record, and GET /VALUE lists those with the value."""
+
+    def __init__(self):
+        self.store, self.is_faulty, self.was_hit, self.request_count = [], False, False, 0
+        self.start_replica()
+
+    def start_replica(self):
+        self.cache = []
+
+    def write(self, value):
+        self.store.append({"ref": value, "item": "tea"})
+        return 200, {"id": value}
+
+    def read(self, value):
+        return 200, [record for record in self.store if record["ref"] == value]
+
+    def get(self, value):
+        return self.read(value)
+
+    def hit(self):
+        self.is_faulty = self.was_hit = True
+
+
+class _Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        with self.server.lock:
+            shop = self.server.shop
+            shop.request_count += 1
+            status, body = (shop.get if self.command == "GET" else shop.write)(self.path.rpartition("/")[2])
+            text = body if isinstance(body, str) else json.dumps(body)
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+    def do_POST(self):
+        self.do_GET()
+
+    def log_message(self, *_):
+        pass
+
+
+class _Server(ThreadingHTTPServer):
+    request_queue_size = 256
+
+
+def run_row(shop, arguments, promises, tmp_path, monkeypatch, *, has_dependency=True):
+    """Return the evaluation of a row that hits ``shop``. All waits take a hundredth of their time."""
+    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 0.01)
+    monkeypatch.setattr(probe, "REQUEST_TIMEOUT_SECONDS", 6000)
+    monkeypatch.setattr(answers, "MAX_SERIES_SECONDS", 6000)
+    monkeypatch.setattr(answers, "RATE_LIMIT_WINDOW_SECONDS", 0)
+    faults = []
+    context = MagicMock(is_supervised=False, fault_observers=[], get_results_directory=lambda: tmp_path)
+    context.dependencies = {"db": MagicMock()} if has_dependency else {}
+    context.lab.nodes = [SimpleNamespace(name="head", role="head")]
+    context.timeline.test_start_time = time.monotonic()
+    context.timeline.get_recording.return_value.faults = faults
+
+    def inject_and_heal(*arguments):
+        for observer in context.fault_observers:
+            observer(["head"])
+        start_time = time.monotonic()
+        with server.lock:
+            shop.hit()
+            count = shop.request_count
+        arguments[-1]()
+        while shop.request_count < count + 3 and time.monotonic() < start_time + 30:
+            time.sleep(0.001)
+        shop.is_faulty = False
+        faults.append(Fault("", "frozen", ("head",), start_time, healed=time.monotonic()))
+        return []
+
+    monkeypatch.setattr(work, "inject_and_heal", inject_and_heal)
+    with _Server(("127.0.0.1", 0), _Handler) as server:
+        server.shop, server.lock = shop, threading.Lock()
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        deployment = MagicMock(is_upgraded=False, choose_endpoint=lambda *_: server.server_address, describe_status=str)
+        deployment.replace_replicas = lambda: shop.start_replica() or ""
+        deployment.await_replica_recovery = lambda _: Event(time.monotonic(), history.REPLICAS_RESTORED_EVENT, "", {})
+        try:
+            mix = RequestMix({"rate": 1, **arguments}, tmp_path)
+            service = ServiceUnderTest(
+                context, deployment, mix, WriteVerifier(mix.templates_with_read_back, server.server_address)
+            )
+            row = ScenarioRow(Faults("frozen"), Target("head"), timedelta(0), "", NO_DELAY, {})
+            return ServiceScenario(service, row, list(map(Promise.parse, promises)), None).run(None)
+        finally:
+            server.shutdown()

@@ -1,0 +1,69 @@
+"""A gallery of recorded jobs: each breaks a promise in its own way, or keeps it in a suspicious one."""
+
+from pathlib import Path
+
+import pytest
+
+from sage_results.recording.events import Event
+from sage_results.recording.verdict import WrongResultError
+from SageLibrary.application.jobs.losses import OutcomeCounts
+from SageLibrary.application.jobs.promise import JobPromise
+from SageLibrary.application.jobs.result_files import ResultContent
+from SageLibrary.application.jobs.verdict import JobRun, JobRunChecker
+from SageLibrary.application.spec.job import Job
+from SageLibrary.application.spec.sources import ApplicationSources
+from SageLibrary.work.driver import ProgramResult
+
+OUTPUT, SAME, QUICK = "converting\ndone\n", "same output", "finish within 60 s"
+LOST = {"finished": {"convert": 8}, "failed": {"convert": 1}}
+
+
+def run(output=OUTPUT, status=0, seconds=10, rows=None, tally=None):
+    counts = OutcomeCounts.from_run("", [Event(0, "tally", "", tally or {"finished": {"convert": 9}})])
+    files = {} if rows is None else {"out.txt": ResultContent(list(rows), "lines", True)}
+    return JobRun(ProgramResult(status, output, "", seconds), None, None, counts, files, 0)
+
+
+def make_checker(promises, rows=None):
+    job = Job("job", ApplicationSources(Path(), (), {}), result_file_patterns=() if rows is None else ("out.txt",))
+    return JobRunChecker(job, list(map(JobPromise.parse, promises)), run(rows=rows), lambda: run(rows=rows))
+
+
+@pytest.mark.parametrize(
+    ("faulted", "promises", "rows", "expected"),
+    [
+        pytest.param(run(status=1), [], None, {"finish": "broken"}, id="crashes"),
+        pytest.param(run(status=None), [], None, {"finish": "broken"}, id="hangs"),
+        pytest.param(run(tally=LOST), [], None, {"lose no work": "broken"}, id="swallows a lost task"),
+        pytest.param(run(tally=LOST), [SAME], None, {"lose no work": "not shown"}, id="prints nothing of its work"),
+        pytest.param(
+            run(tally=LOST, rows="a"), [], "ab", {"lose no work": "broken", "be right": "broken"}, id="drops a row"
+        ),
+        pytest.param(run(tally=LOST, rows="ab"), [], "ab", {}, id="recomputes a lost task"),
+        pytest.param(run(rows="abb"), [], "ab", {"be right": "broken"}, id="appends a row twice"),
+        pytest.param(run(rows=""), [], "", {"be right": "not shown"}, id="writes an empty file"),
+        pytest.param(run("converting\nERROR: 3\ndone\n"), [SAME], None, {SAME: "broken"}, id="prints an error"),
+        pytest.param(run("converting\n"), [SAME], None, {SAME: "broken"}, id="ends early"),
+        pytest.param(
+            run("converting\n(raylet) a worker died\nERROR: 3\ndone\n"),
+            [SAME],
+            None,
+            {SAME: "not shown"},
+            id="prints an error after the raylet",
+        ),
+        pytest.param(run("converting\n(convert pid=7) again\ndone\n"), [SAME], None, {}, id="repeats a task's line"),
+        pytest.param(run(seconds=61), [QUICK], None, {QUICK: "broken"}, id="is slow"),
+        pytest.param(
+            run(seconds=300, tally=LOST), [QUICK], None, {QUICK: "broken", "lose no work": "broken"}, id="gives up"
+        ),
+        pytest.param(run(seconds=59), [QUICK, SAME], None, {}, id="is just in time"),
+    ],
+)
+def test_each_promise_of_a_job_has_its_result(faulted, promises, rows, expected):
+    results = make_checker(promises, rows).evaluate_run(faulted)
+    assert {result.promise: result.state for result in results if result.state != "held"} == expected
+
+
+def test_the_first_line_names_every_broken_promise():
+    with pytest.raises(WrongResultError, match=r"^[^\n]*lost 1 call[^\n]*should be 60 s at most; the check failed\n"):
+        make_checker([QUICK]).check_run(run(seconds=90, tally=LOST), 1, check_problem="the check failed")

@@ -1,0 +1,271 @@
+"""A gallery of services on loopback: each breaks a promise in its own way, or keeps it in a suspicious one."""
+
+import itertools
+
+import pytest
+
+from sage_results.recording.verdict import ApplicationError, WrongResultError
+from tests.support.local_service import Shop, run_row
+
+WRITES = {"ask": "POST /{{unique}}", "read_back": "GET /{{unique}}"}
+BY_ID = {**WRITES, "read_back": "GET /{{response.id}}"}
+LOSE, DUPLICATE = "lose no write", "duplicate no write"
+
+
+class AcknowledgesDuringOutage(Shop):
+    def write(self, value):
+        return (200, {"id": value}) if self.is_faulty else super().write(value)
+
+
+class CacheHidesLoss(AcknowledgesDuringOutage):
+    def write(self, value):
+        self.cache.append(value)
+        return super().write(value)
+
+    def read(self, value):
+        return (200, [{"ref": value, "item": "tea"}]) if value in self.cache else super().read(value)
+
+
+class ReportsLossWithStatus200(AcknowledgesDuringOutage):
+    def read(self, value):
+        records = super().read(value)[1]
+        return 200, records[0] if records else {"ref": value, "error": "no such order"}
+
+
+class ErrorBodyAfterFault(Shop):
+    def read(self, value):
+        records = super().read(value)[1]
+        if self.was_hit:
+            return 200, {"ref": value, "error": "the database is down"}
+        return (200, records[0]) if records else (404, "")
+
+
+class KeepsOnlyTheKey(Shop):
+    def hit(self):
+        super().hit()
+        self.store = [{**record, "item": None} for record in self.store]
+
+
+class RetriesBlindly(Shop):
+    def write(self, value):
+        if self.is_faulty:
+            super().write(value)
+        return super().write(value)
+
+
+class AlwaysStoresTwice(Shop):
+    def write(self, value):
+        super().write(value)
+        return super().write(value)
+
+
+class ReplaysItsLog(Shop):
+    def hit(self):
+        self.store *= 2
+
+
+class ReplaysAndMarks(Shop):
+    def hit(self):
+        super().hit()
+        self.store += [{**record, "state": "replayed"} for record in self.store]
+
+
+class AlwaysTwiceWithNewIds(Shop):
+    def write(self, value):
+        self.store += [{"id": len(self.store) + offset, "ref": value} for offset in (1, 2)]
+        return 200, {}
+
+
+class LookupHidesDuplicates(RetriesBlindly):
+    def read(self, value):
+        records = super().read(value)[1]
+        return 200, records[0] if records else {"ref": None}
+
+
+class AddsAnInvoice(Shop):
+    def hit(self):
+        super().hit()
+        self.store = [{**record, "invoice": f"INV-{record['ref']}"} for record in self.store]
+
+
+class KeepsDoubleEntries(Shop):
+    def write(self, value):
+        self.store += [{"ref": value, "side": side} for side in ("debit", "credit")]
+        return 200, {}
+
+
+class EchoesTheQuery(Shop):
+    def read(self, value):
+        return 200, {"query": value, "time": self.request_count, "found": super().read(value)[1]}
+
+
+class AnswersInLines(Shop):
+    def read(self, value):
+        return 200, "".join(f"{record['ref']},INV-{record['ref']}\n" for record in super().read(value)[1])
+
+
+class SaysOnlyWhetherFound(Shop):
+    def read(self, value):
+        return 200, {"ref": value, "found": bool(super().read(value)[1])}
+
+
+class CachesAndStores(CacheHidesLoss):
+    def hit(self):
+        pass
+
+
+class RefusesDuringOutage(Shop):
+    def write(self, value):
+        return (503, "") if self.is_faulty else super().write(value)
+
+
+class StoresInItsReplica(Shop):
+    def start_replica(self):
+        self.store = []
+
+
+class Prices(Shop):
+    def get(self, _):
+        return 200, 42
+
+
+class WrongDuringOutage(Prices):
+    def get(self, _):
+        return 200, 0 if self.is_faulty else 42
+
+
+class ForgetsOnePrice(Prices):
+    def get(self, value):
+        return 200, 0 if self.was_hit and value == "300" else 42
+
+
+class NeverReconnects(Prices):
+    def get(self, _):
+        return (500, "the actor is dead") if self.was_hit else (200, 42)
+
+
+class OneReplicaStaysBroken(Prices):
+    def get(self, _):
+        return (500, "") if self.was_hit and self.request_count % 3 == 0 else (200, 42)
+
+
+class DropsStaleConnections(Prices):
+    failures = None
+
+    def hit(self):
+        self.failures = itertools.repeat(500, 8)
+
+    def get(self, _):
+        return next(self.failures or iter(()), 200), 42
+
+
+class LimitsTheRate(Prices):
+    def get(self, value):
+        is_refused, self.was_hit = self.was_hit and value == "300", self.was_hit and value != "300"
+        return 429 if is_refused else 200, 42
+
+
+@pytest.fixture
+def states(tmp_path, monkeypatch):
+    """Return a function that runs a row, and returns the promises that did not hold."""
+    (tmp_path / "items.csv").write_text("item\n" + "\n".join(map(str, range(301))))
+
+    def run(shop, arguments, *promises, **options):
+        run.evaluation = run_row(shop(), arguments, promises, tmp_path, monkeypatch, **options)
+        return {result.promise: result.state for result in run.evaluation.results if result.state != "held"}
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("shop", "arguments", "promise", "state"),
+    [
+        (AcknowledgesDuringOutage, WRITES, LOSE, "broken"),
+        (CacheHidesLoss, WRITES, LOSE, "broken"),
+        (ReportsLossWithStatus200, BY_ID, LOSE, "broken"),
+        (ErrorBodyAfterFault, BY_ID, LOSE, "broken"),
+        (KeepsOnlyTheKey, WRITES, LOSE, "broken"),
+        (StoresInItsReplica, WRITES, LOSE, "broken"),
+        (RetriesBlindly, WRITES, DUPLICATE, "broken"),
+        (RetriesBlindly, WRITES, "show no duplicate", "broken"),
+        (AlwaysStoresTwice, WRITES, DUPLICATE, "broken"),
+        (AlwaysStoresTwice, WRITES, "show no duplicate", "broken"),
+        (ReplaysItsLog, WRITES, DUPLICATE, "broken"),
+        (ReplaysAndMarks, WRITES, DUPLICATE, "not shown"),
+        (AlwaysTwiceWithNewIds, WRITES, DUPLICATE, "not shown"),
+        (LookupHidesDuplicates, WRITES, DUPLICATE, "not shown"),
+    ],
+)
+def test_a_service_that_mishandles_writes_does_not_pass(states, shop, arguments, promise, state):
+    assert states(shop, arguments, promise) == {promise: state}
+
+
+@pytest.mark.parametrize(
+    ("shop", "promises"),
+    [
+        (Shop, [LOSE, DUPLICATE]),
+        (AddsAnInvoice, [LOSE, DUPLICATE]),
+        (KeepsDoubleEntries, [LOSE, DUPLICATE]),
+        (EchoesTheQuery, [LOSE, DUPLICATE]),
+        (AnswersInLines, [LOSE, DUPLICATE]),
+        (CachesAndStores, [LOSE, DUPLICATE]),
+        (RefusesDuringOutage, [LOSE, DUPLICATE]),
+        (SaysOnlyWhetherFound, [LOSE, "show no duplicate"]),
+    ],
+)
+def test_a_correct_store_passes(states, shop, promises):
+    assert states(shop, WRITES, *promises) == {}
+
+
+def test_a_service_without_any_store_keeps_its_writes_through_a_fault_that_spares_its_replica(states):
+    assert states(StoresInItsReplica, WRITES, LOSE, has_dependency=False) == {}
+    assert "only as long as their replicas" in states.evaluation.results[0].summary
+
+
+def test_a_cache_hides_no_loss_without_a_dependency_either(states):
+    assert states(CacheHidesLoss, WRITES, LOSE, has_dependency=False) == {LOSE: "broken"}
+
+
+def test_a_read_that_answers_alike_for_unknown_ids_is_refused(states):
+    class StoresNothing(Shop):
+        def read(self, value):
+            return 200, {"id": value, "error": "no such order", "time": self.request_count}
+
+    with pytest.raises(ApplicationError, match="never written"):
+        states(StoresNothing, BY_ID, LOSE)
+
+
+PRICE = {"ask": "GET /price", "expect": "42"}
+ALL_PRICES = {"ask": "GET /{{item}}", "expect": "42", "data": "items.csv"}
+
+
+@pytest.mark.parametrize(
+    ("shop", "arguments", "broken"),
+    [
+        (WrongDuringOutage, PRICE, {"be right"}),
+        (ForgetsOnePrice, ALL_PRICES, {"answer again"}),
+        (NeverReconnects, PRICE, {"answer again"}),
+        (OneReplicaStaysBroken, PRICE, {"answer again"}),
+        (Prices, ALL_PRICES, set()),
+        (DropsStaleConnections, PRICE, set()),
+        (LimitsTheRate, ALL_PRICES, set()),
+    ],
+)
+def test_a_service_must_answer_rightly_during_and_after_the_row(states, shop, arguments, broken):
+    assert states(shop, arguments) == dict.fromkeys(broken, "broken")
+
+
+def test_a_pass_counts_the_data_rows(states):
+    states(Prices, ALL_PRICES)
+    assert "301 of 301 data rows" in states.evaluation.results[-1].summary
+
+
+def test_the_first_line_names_every_broken_promise_the_gravest_first(states):
+    class BreaksEverything(AcknowledgesDuringOutage):
+        def write(self, value):
+            super().write(value)
+            return 200, "sorry" if self.is_faulty else "ok"
+
+    states(BreaksEverything, {**WRITES, "expect": "ok"}, "p50 at most 1 ms", LOSE)
+    with pytest.raises(WrongResultError, match=r"^lost \d+ of \d+ acknowledged[^\n]*answers were wrong; p50 of"):
+        states.evaluation.raise_unless_passed()
