@@ -29,7 +29,16 @@ HELP_SECTIONS = {
 @click.group("sage-lab", cls=PluginCommandGroup, sections=HELP_SECTIONS)
 @log_options("sage_lab", "paramiko")
 def main() -> None:
-    """Create and manage a test lab: a head, workers and spare nodes, each with its own SSH server."""
+    """Create and manage a test lab: a head, workers and spare nodes, each with its own SSH server.
+
+    \b
+    Examples:
+      sage-lab doctor                                      check this machine
+      sage-lab up --workers 2                              create a lab
+      sage-lab exec -- sage-cluster start                  start Ray on its nodes
+      sage-lab faults inject isolated worker-1 --for 10s   cut a worker off
+      sage-lab down                                        remove the lab
+    """
 
 
 main.add_command(faults)

@@ -6,6 +6,7 @@ import click
 
 import sage_cli.linux_only  # noqa: F401 - exits unless the platform is Linux
 from sage_cli import CommandLine
+from sage_cli.option_sections import SectionedCommand
 from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.compare import bisect, compare, defects, investigate_failure, negative_control, vary
 from sage_test.running.cli.init import init
@@ -20,6 +21,17 @@ HELP_SECTIONS = {
     "Diagnosis": ("investigate", "bisect", "vary"),
     "Test Quality": ("negative-control", "defects"),
 }
+APPLICATION_OPTION_SECTIONS = {
+    "Application": ("--working-dir", "--requirements", "--env", "--dependency", "--timeout"),
+    "Check": ("--expect", "--status", "--field", "--results", "--read-back", "--should", "--check", "--check-during"),
+    "Request": ("--ask", "--body", "--body-file", "--header", "--data", "--requests", "--rate"),
+    "Upgrade": ("--upgrade", "--expect-upgraded"),
+    "Fault": ("--fault", "--target", "--lasting"),
+    "Search": ("--minutes", "--seed"),
+    "Cluster": ("--workers", "--cpus", "--gpus", "--memory", "--head-cpus"),
+    "Output": ("--save", "--outputdir"),
+}
+"""The headings in the help of `try` and `explore`."""
 
 
 @click.group("sage-test", cls=CommandLine, sections=HELP_SECTIONS)
@@ -27,6 +39,13 @@ def main() -> None:
     """Run Robot Framework suites against a Ray cluster in a lab, and analyse the results.
 
     The suites also run with plain `robot`.
+
+    \b
+    Examples:
+      sage-test try my_job.py                 run your Ray program under faults
+      sage-test init                          create a project with two suites
+      sage-test check robot                   find typos, without a lab
+      sage-test run robot/lifecycle.robot     run a suite and write its report
     """
 
 
@@ -36,8 +55,8 @@ for command in (
     run,
     rerun,
     merge,
-    try_job,
-    explore,
+    SectionedCommand(try_job, APPLICATION_OPTION_SECTIONS),
+    SectionedCommand(explore, APPLICATION_OPTION_SECTIONS),
     check,
     plan,
     compare,
