@@ -7,6 +7,7 @@ make_page() {   # FILE COMMAND...: a command that fails leaves the page as it wa
     "${@:2}" >"$1.new" || { rm "$1.new"; exit 1; }
     mv "$1.new" "$1"
 }
+make_page docs/commands.md python scripts/list_commands.py
 make_page docs/configuration.md sage-cluster config reference
 make_page docs/errors.md python scripts/list_errors.py
 make_page docs/python-api.md python scripts/list_api.py

@@ -63,6 +63,14 @@ def test_the_python_api_is_current() -> None:
     assert "`stop_cluster(*, force" in page, "deprecated positional arguments must stay hidden"
 
 
+def test_the_command_reference_is_current() -> None:
+    page = (ROOT / "docs" / "commands.md").read_text(encoding="utf-8")
+    assert page == _script("list_commands").render_page(), "run 'make docs'"
+    assert "\n### sage-cluster config set\n" in page
+    assert "\n### sage-lab watch\n" in page, "commands from entry points must be listed"
+    assert "sage-cluster config show" not in page, "former names must stay hidden"
+
+
 def test_the_journal_events_and_state_files_are_current() -> None:
     state = _script("list_state")
     descriptions = yaml.safe_load(state.DESCRIPTIONS_PATH.read_text(encoding="utf-8"))

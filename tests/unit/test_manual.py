@@ -31,7 +31,7 @@ from SageLibrary.managers.by_command import ManagerDefinition
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
-GENERATED = {"configuration.md", "errors.md", "keywords.md", "python-api.md", "state.md"}
+GENERATED = {"commands.md", "configuration.md", "errors.md", "keywords.md", "python-api.md", "state.md"}
 ALL_PAGES = sorted([*ROOT.glob("*.md"), *DOCS.glob("*.md")])
 PAGES = [page for page in ALL_PAGES if page.name not in {*GENERATED, "CHANGELOG.md"}]
 PROGRAMS = {"sage-cluster": sage_cluster, "sage-lab": sage_lab, "sage-test": sage_test}
