@@ -126,9 +126,10 @@ bench:          ## Run the benchmarks; print tables and write results/benchmarks
 	@provision/controller/install.sh bench
 	@.venv/bin/python -m benchmarks
 
-docs:           ## Regenerate the documents that are derived from the source
+docs:           ## Regenerate the reference pages, and build the manual as a site in results/site
 	@provision/controller/install.sh dev
 	@scripts/docs.sh
+	@scripts/site.sh
 
 constraints:    ## Regenerate constraints.txt with the newest versions that pyproject.toml allows
 	@scripts/constraints.sh
