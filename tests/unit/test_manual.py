@@ -4,21 +4,16 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
 from dataclasses import fields
-from functools import cache
 from itertools import takewhile
 from pathlib import Path
 
-import click
 import pytest
 import yaml
 
 from sage_cluster import ConfigManager, NodeState
-from sage_cluster.cli.main import main as sage_cluster
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.supervision.health import FAILURE_CONFIRMATION_SECONDS, Health, RepairAction
-from sage_lab.cli.main import main as sage_lab
 from sage_lab.faults import catalogue
 from sage_lab.inventory import Inventory, InventoryMachine
 from sage_lab.provider_names import PROVIDER_CLASS_PATHS
@@ -26,17 +21,22 @@ from sage_lab.providers.registry import load_provider_class
 from sage_lab.topology import Topology
 from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, OUTCOMES_BY_SEVERITY
 from sage_test.reference.keywords import load_keywords
-from sage_test.running.cli import main as sage_test
 from SageLibrary.managers.by_command import ManagerDefinition
+from tests.support.manual import (
+    ALL_PAGES,
+    BLOCK,
+    DOCS,
+    PAGES,
+    PRODUCT,
+    ROOT,
+    command_lines,
+    each_page,
+    mistakes,
+    read,
+    sources,
+    spans,
+)
 
-ROOT = Path(__file__).parents[2]
-DOCS = ROOT / "docs"
-GENERATED = {"commands.md", "configuration.md", "errors.md", "keywords.md", "python-api.md", "state.md"}
-ALL_PAGES = sorted([*ROOT.glob("*.md"), *DOCS.glob("*.md")])
-PAGES = [page for page in ALL_PAGES if page.name not in {*GENERATED, "CHANGELOG.md"}]
-PROGRAMS = {"sage-cluster": sage_cluster, "sage-lab": sage_lab, "sage-test": sage_test}
-PRODUCT = ("libraries", "scripts", "provision", "resources", "robot", "Vagrantfile", "Makefile", "compose.yaml")
-BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 HISTORY = re.compile(
     r"\b20\d\d-\d\d-\d\d\b|\b(?:issue|PR) #?\d+|(?-i:\b(?:January|February|March|April|June|July|August|September|"
     r"October|November|December)\b)|\b(?:fixed since|since then|pass(?:es)? now|any ?more|previously|formerly|"
@@ -46,17 +46,6 @@ HISTORY = re.compile(
 NOT_IN_THE_ENVIRONMENT = {"SAGE_HOME", "SAGE_RESOURCES", "SAGE_CLUSTER_LAB"}
 """A Python constant, a variable of Robot Framework, and one of a GitHub repository."""
 STANDARD_VARIABLES = re.compile(r"PATH|PYTHON\w+|NO_PROXY|(SUDO_)?USER|GITHUB_\w+|PYTEST_\w+|MAKE\w*")
-
-each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-
-
-def read(path: Path) -> str:
-    return path.read_text(encoding="utf-8")
-
-
-def spans(text: str) -> list[str]:
-    """The inline code of a page."""
-    return re.findall(r"`([^`\n]+)`", BLOCK.sub("", text))
 
 
 def section(page: str, heading: str) -> str:
@@ -74,45 +63,9 @@ def first_column(text: str, first_heading: str) -> set[str]:
     return {name for row in table(text, first_heading) for name in spans(row[0])}
 
 
-@cache
-def sources(*places: str) -> dict[Path, str]:
-    paths = [path for place in places for path in (ROOT / place, *(ROOT / place).rglob("*"))]
-    files = [path for path in paths if path.is_file() and not path.is_symlink() and "__pycache__" not in path.parts]
-    return {path: path.read_text(encoding="utf-8", errors="replace") for path in files}
-
-
 def anchors(page: Path) -> set[str]:
     headings = re.findall(r"^#+ (.+)$", BLOCK.sub("", read(page)), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
-def command_lines(text: str) -> Iterator[list[str]]:
-    """Each call of one of the three programs, in inline code or in a block."""
-    blocks = "\n".join(block for language, block in BLOCK.findall(text) if language in {"", "console"})
-    indented = re.findall(r"^ {4}(\S.*)$", BLOCK.sub("", text), re.MULTILINE)
-    for line in (*spans(text), *blocks.replace("\\\n", " ").splitlines(), *indented):
-        for call in re.split(r" (?:&&|\|) |sage-lab exec -- ", line):
-            if found := re.match(rf"(?:\$ |sudo |\w+=\S+ )*((?:{'|'.join(PROGRAMS)})(?: .*)?)$", call):
-                yield shlex.split(found[1], comments=True)
-
-
-def mistakes(words: list[str]) -> Iterator[str]:
-    """The subcommands and options of a call that do not exist."""
-    command: click.Command = PROGRAMS[words[0]]
-    rest = takewhile(lambda word: word != "--", words[1:])
-    for word in rest:
-        context = click.Context(command)
-        options = {name: one for one in command.get_params(context) for name in (*one.opts, *one.secondary_opts)}
-        if word.startswith("-"):
-            if not isinstance(option := options.get(word), click.Option):
-                yield word
-            elif not (option.is_flag or option.count):
-                next(rest, None)
-        elif isinstance(command, click.Group):
-            if (subcommand := command.get_command(context, word)) is None:
-                yield word
-                return
-            command = subcommand
 
 
 @pytest.mark.parametrize("page", ALL_PAGES, ids=lambda page: page.name)
@@ -184,7 +137,7 @@ def test_keywords_exist():
 @each_page
 def test_configuration_keys_exist(page):
     reference = read(DOCS / "configuration.md")
-    for part in ("head", "worker", "cluster", "recovery", "deploy", "ssh"):
+    for part in ("head", "worker", "cluster", "recovery", "deploy", "ssh", "remote", "work"):
         known = first_column(section("configuration.md", part), "key")
         if part in {"head", "worker"}:
             known |= first_column(reference, "key")  # the settings of every node
