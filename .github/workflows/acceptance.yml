@@ -1,7 +1,7 @@
 # Pull requests: lint, types, unit tests, and the lifecycle suite on containers. Nightly: `make nightly`, the newest versions of
 # all packages, the lifecycle suite under Docker Compose and on machines by User Mode Linux, and four suites on KVM by a
-# self-hosted runner (docs/labs.md). The report, the JUnit files and the coverage are artifacts, the verdict is on the
-# job's page, and a failed night opens an issue.
+# self-hosted runner (docs/contributing.md). The report, the JUnit files and the coverage are artifacts, the verdict is on
+# the job's page, and a failed night opens an issue.
 name: acceptance
 
 on:
