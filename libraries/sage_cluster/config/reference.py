@@ -32,7 +32,7 @@ expected, `0022` is 22, quotes are allowed, and `1:30` is refused. Sizes are byt
 bytes, `2 GiB` is 2 * 2^30. Between braces a value with a comma needs quotes: `{CARDS: "0,1"}`. A no-break space, an
 ideographic space or a full-width colon in the file's structure is refused with its line.
 
-A worker's own settings override those of its group, which override the `worker` section. `config check` prints each
+Workers take [their settings](#settings-of-every-node) from three places, as in this example. `config check` prints each
 node's effective settings, and `config check --resolve` their sources.
 
 ```yaml
