@@ -63,7 +63,7 @@ FILE_ADVICE_BY_PATTERN = {
 }
 POWER_CUT_ADVICE = (
     "Ray learns of a task on a node that lost its power only by gRPC's keepalive, after 5 minutes: "
-    "set RAY_grpc_client_keepalive_time_ms=60000 in the job's environment, or allow 'finish within 10 min'"
+    "set cluster.keepalive to 10 (or RAY_grpc_client_keepalive_time_ms=60000), or allow 'finish within 10 min'"
 )
 HANG_ADVICE = (
     "check whether the job waits forever for a lost task or actor, "

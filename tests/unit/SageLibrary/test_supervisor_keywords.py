@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import signal
 import subprocess
 import sys
 import time
@@ -51,6 +53,8 @@ def test_a_process_that_is_no_supervisor_is_not_killed(words: SupervisorKeywords
     words.get_supervisor_pid()
     stranger = subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE)
     lock = context.lab.config_path.with_name(f".{context.lab.config_path.name}.supervisor")
+    process.send_signal(signal.SIGSTOP)  # or it would write its own pid into the file again
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
     supervisor = lock.read_text()
     lock.write_text(
         json.dumps({**json.loads(supervisor), "pid": stranger.pid, "start": get_process_start_time(stranger.pid)})
@@ -60,5 +64,6 @@ def test_a_process_that_is_no_supervisor_is_not_killed(words: SupervisorKeywords
     assert stranger.poll() is None
     stranger.communicate()
     lock.write_text(supervisor)
+    process.send_signal(signal.SIGCONT)
     supervision.end()
     process.wait(5)

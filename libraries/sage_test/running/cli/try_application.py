@@ -120,8 +120,8 @@ def try_job(
     """Run your Ray application without faults, then under each fault.
 
     APPLICATION is a script, a command line after `--`, a Ray Serve config or import path, or a RayService manifest.
-    Each fault hits every deployment, actor class and placement group. The report says whether the application survived
-    and, if not, which setting would help. The exit status is that of `sage-test verdict`.
+    Faults on workers are repeated to hit every deployment, actor class and placement group. The report says whether the
+    application survived and, if not, which setting would help. The exit status is that of `sage-test verdict`.
 
     \b
     Examples:
