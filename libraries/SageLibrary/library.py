@@ -53,6 +53,7 @@ from SageLibrary.keywords.supervisor import SupervisorKeywords
 from SageLibrary.keywords.track_record import KnownRayBugKeywords
 from SageLibrary.keywords.work import WorkloadKeywords
 from SageLibrary.listeners.cleanup import CleanupListener
+from SageLibrary.listeners.deprecation_places import DeprecationLocationListener
 from SageLibrary.listeners.dry_run_declarations import DeclarationListener
 from SageLibrary.listeners.dry_run_places import ErrorLocationListener
 from SageLibrary.listeners.evidence import EvidenceListener
@@ -124,6 +125,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
             PauseListener(context),
             CleanupListener(context),
             EscapeEqualsSignListener(),
+            DeprecationLocationListener(),
         ]
         super().__init__(
             [

@@ -24,6 +24,22 @@ def warn_deprecated(deprecated_name: str, replacement: str, *, stack_depth: int 
     warnings.warn(f"{deprecated_name} is deprecated: use {replacement}", DeprecationWarning, stacklevel=2 + stack_depth)
 
 
+class DeprecatedAlias:
+    """A class attribute that stands for a renamed method, property or field, and warns when it is read."""
+
+    def __init__(self, current_name: str) -> None:
+        self._current_name = self._former_name = current_name
+
+    def __set_name__(self, _owner: type, name: str) -> None:
+        self._former_name = name
+
+    def __get__(self, instance: object, owner: type) -> Any:  # noqa: ANN401 - whatever the current attribute is
+        if instance is None:  # Tools inspect classes, so that must not warn. A field may exist on instances only.
+            return getattr(owner, self._current_name, self)
+        warn_deprecated(f"{owner.__name__}.{self._former_name}", self._current_name)
+        return getattr(instance, self._current_name)
+
+
 def accept_deprecated_positional(
     *parameter_names: str,
 ) -> Callable[[Callable[Parameters, Result]], Callable[Parameters, Result]]:

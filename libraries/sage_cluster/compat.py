@@ -1,4 +1,4 @@
-"""Compatibility with the API of the first release. Each deprecated use issues a warning that names its replacement."""
+"""Compatibility with the API of earlier releases. Each deprecated use issues a warning that names its replacement."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import replace
 from pkgutil import resolve_name
 from typing import Any
 
-from sage_cli.deprecation import rename_deprecated_kwargs, warn_deprecated
+from sage_cli.deprecation import DeprecatedAlias, rename_deprecated_kwargs, warn_deprecated
 
 _RESOURCES_ARGUMENT_INDEX = 12
 """The number of NodeStatus fields before ``resources``."""
@@ -55,6 +55,38 @@ class CallableJournal:
         warn_deprecated("operations.journal(count)", "operations.journal.last(count)")
         events = self.last(last)  # type: ignore[attr-defined]
         return [{**event, "event": "torn"} if event["event"] == "interrupted" else event for event in events]
+
+
+class FormerWorkConfigNames:
+    """The names that `WorkConfig` had in release 0.2.0."""
+
+    is_declared = DeprecatedAlias("has_apps_or_jobs")
+
+
+class FormerNodePlatformNames:
+    """The names that `NodePlatform` had in release 0.2.0."""
+
+    pip_options = DeprecatedAlias("build_pip_options")
+
+
+class FormerPackageNames:
+    """The names that `Package` had in release 0.2.0."""
+
+    with_text = DeprecatedAlias("with_text_file")
+
+
+class FormerPackageFileNames:
+    """The names that `PackageFile` had in release 0.2.0."""
+
+    __slots__ = ()
+    packed = DeprecatedAlias("transfer_size")
+    deflated = DeprecatedAlias("is_deflated")
+    chunks = DeprecatedAlias("iter_chunks")
+
+    @classmethod
+    def of(cls, path: str, data: bytes) -> Any:  # noqa: ANN401 - a PackageFile, whose module imports this one
+        warn_deprecated("PackageFile.of", "PackageFile.from_bytes")
+        return cls.from_bytes(path, data)  # type: ignore[attr-defined]
 
 
 def _convert_to_context(args: list[Any], kwargs: dict[str, Any]) -> None:

@@ -1,4 +1,4 @@
-"""Deprecated API of the first release. Each use emits a warning that names the replacement."""
+"""Deprecated API of earlier releases. Each use emits a warning that names the replacement."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from dataclasses import asdict
 from pkgutil import resolve_name
 from typing import Any
 
-from sage_cli.deprecation import rename_deprecated_kwargs, warn_deprecated
+from sage_cli.deprecation import DeprecatedAlias, rename_deprecated_kwargs, warn_deprecated
 from sage_lab.errors import LabError
 
 _KIND_NEEDS_ARG_INDEX = 5
@@ -188,3 +188,25 @@ class DeprecatedResidueMixin:
             | ({**snapshot.observed, "clock": list(snapshot.clock)} if snapshot.observed else {})
             for name, snapshot in self.items()
         }
+
+
+class FormerProviderNames:
+    """The names that the methods of `Provider` had in release 0.2.0."""
+
+    describe = DeprecatedAlias("get_build_settings")
+    logs = DeprecatedAlias("collect_log_files")
+    starved_seconds = DeprecatedAlias("get_cpu_wait_seconds")
+    how_to_add = DeprecatedAlias("get_advice_for_adding_nodes")
+    how_to_start = DeprecatedAlias("get_start_command")
+    join = DeprecatedAlias("acquire_privileges")
+    enter = DeprecatedAlias("enter_lab_network")
+    can_leave = DeprecatedAlias("can_leave_network")
+    inside = DeprecatedAlias("call_in_lab_network")
+    outside = DeprecatedAlias("call_outside_lab_network")
+    offer_ray = DeprecatedAlias("install_ray_release")
+    save = DeprecatedAlias("save_snapshot")
+    rollback = DeprecatedAlias("restore_snapshot")
+
+    def unsupported(self, capability: str, where: str) -> LabError:
+        warn_deprecated("Provider.unsupported", "Provider.make_unsupported_error")
+        return self.make_unsupported_error(capability, where)  # type: ignore[attr-defined, no-any-return]

@@ -11,6 +11,7 @@ from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 
+from sage_cli.deprecation import resolve_deprecated_name
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.coordinator import Coordinator
 from sage_cluster.errors import ClusterBusyError, DeploymentError, NodeError, SshError
@@ -188,3 +189,9 @@ class OperationRunner:
             where=str(self._lock.path),
             fix=f"wait for it (--wait SECONDS, or wait= in Python), or end that process{hint}",
         )
+
+
+def __getattr__(name: str) -> object:
+    if name != "Operations":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return resolve_deprecated_name(f"{__name__}.{name}", f"{__name__}:OperationRunner")
