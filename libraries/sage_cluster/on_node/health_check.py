@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.environment import RayEnvironment, environment_of
 from sage_cluster.on_node.login_shell import EnvironmentNotFoundError, open_scratch_file
+from sage_cluster.on_node.ray_arguments import get_resource_amount
 from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 
     from sage_cluster.on_node.protocol import HealthCheckResult, NodeSpec
 
+DRIVER_TIMEOUT_SECONDS = 10.0
 OUTPUT_TAIL_BYTES = 65536
 MAX_REPORTED_OUTPUT_CHARS = 1000
 
@@ -52,6 +54,9 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
             return _format_failure(
                 f"num_gpus is {health_check_settings['gpus']}, but nvidia-smi {nvidia_smi_problem}", output
             )
+        for device in _list_assigned_devices(health_check_settings["gpus"], environ):
+            if _is_device_lost(device, output, has_failed=bool(problem)):
+                return _format_failure(f"Ray gives tasks the GPU {device}, but nvidia-smi does not list it", output)
     if not health_check_settings["command"]:
         return ""
     argv = [
@@ -63,6 +68,35 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
     ]
     problem, output = _run_command(argv, environ | build_release_environ(spec["sage_home"], environ), deadline)
     return problem and _format_failure(f"the health check {problem}", output)
+
+
+def get_gpu_driver_warnings(spec: NodeSpec, environment: RayEnvironment) -> list[str]:
+    """Return a warning if Ray is left to detect the GPUs, and nvidia-smi is installed but fails."""
+    environ = {**os.environ, **environment.environ}
+    is_count_configured = get_resource_amount(spec["num_gpus"], spec["ray_args"], "--num-gpus") is not None
+    if is_count_configured or not shutil.which("nvidia-smi", path=environ.get("PATH")):
+        return []
+    problem, output = _run_command(["nvidia-smi", "-L"], environ, time.monotonic() + DRIVER_TIMEOUT_SECONDS)
+    if not problem:
+        return []
+    reason = _format_failure("nvidia-smi fails", output or "no output")
+    return [f"{reason}; Ray may start without this node's GPUs: check the driver, and set num_gpus (0 if it has none)"]
+
+
+def _list_assigned_devices(gpu_count: int, environ: Mapping[str, str]) -> list[str]:
+    """Return the indexes or UUIDs of the devices that Ray gives to tasks: the first ones that are visible."""
+    if visible_devices := environ.get("CUDA_VISIBLE_DEVICES"):
+        return [device.strip() for device in visible_devices.split(",")][:gpu_count]
+    return [str(index) for index in range(gpu_count)]
+
+
+def _is_device_lost(device: str, nvidia_smi_output: str, *, has_failed: bool) -> bool:
+    if not device.isdecimal():  # Older drivers name a MIG instance MIG-GPU-<UUID of its GPU>/1/0.
+        uuid = re.search(r"(?:GPU|MIG)-[0-9a-f][0-9a-f-]*", device)
+        return uuid is not None and uuid[0] not in nvidia_smi_output
+    if has_failed and not re.search(r"(?m)^\s+MIG ", nvidia_smi_output):  # the other GPUs keep their indexes
+        return not re.search(rf"(?m)^GPU {int(device)}:", nvidia_smi_output)
+    return int(device) >= _count_gpus(nvidia_smi_output)
 
 
 def _count_gpus(nvidia_smi_output: str) -> int:

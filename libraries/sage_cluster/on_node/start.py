@@ -44,6 +44,7 @@ from sage_cluster.on_node.gcs_storage import (
     create_gcs_storage_parent_dir,
     remove_gcs_storage,
 )
+from sage_cluster.on_node.health_check import get_gpu_driver_warnings
 from sage_cluster.on_node.interfaces import build_network_variables, get_gloo_variables
 from sage_cluster.on_node.keepalive import build_keepalive_arguments
 from sage_cluster.on_node.launcher import PreloadedRayCli, get_ray_launcher_argv
@@ -250,7 +251,7 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
                 "command": command,
                 "raylet_pid": pid,
                 "fingerprint": get_environ_value(process.environ, SETTINGS_FINGERPRINT_VARIABLE),
-                "warnings": _collect_warnings(spec, address, process),
+                "warnings": _collect_warnings(spec, preflight_result.environment, address, process),
                 "clock": time.time(),
                 **raylet_identity,
             }
@@ -294,18 +295,19 @@ def plan_start(spec: StartSpec) -> StartPlan:
         "ends": processes_to_stop,
         "command": command,
         "versions": preflight_result.versions,
-        "warnings": _collect_warnings(spec, address, None),
+        "warnings": _collect_warnings(spec, preflight_result.environment, address, None),
         "network": addresses.get_network_namespace_id(),
         "clock": time.time(),
     }
 
 
-def _collect_warnings(spec: StartSpec, address: str, raylet: Process | None) -> list[str]:
+def _collect_warnings(spec: StartSpec, environment: RayEnvironment, address: str, raylet: Process | None) -> list[str]:
     return [
         *get_storage_warnings(spec, raylet),
         *get_noexec_warnings(spec["temp_dir"]),
         *get_logout_cleanup_warnings(),
         *get_resource_warnings(spec),
+        *get_gpu_driver_warnings(spec, environment),
         *addresses.get_address_warnings(spec, address),
         *preflight.get_other_cluster_warnings(spec),
     ]

@@ -9,7 +9,7 @@ from sage_cluster.config.schema import Config
 from sage_cluster.errors import ConnectionLostError
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
-from sage_cluster.on_node.health_check import run_health_check
+from sage_cluster.on_node.health_check import get_gpu_driver_warnings, run_health_check
 from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.incidents import find_last_incidents
 
@@ -46,6 +46,29 @@ def test_gpus_are_counted_where_nvidia_smi_is_installed(tmp_path, script, text):
     failure = failure_of({"num_gpus": 2}, tmp_path)
     assert text in failure if text else not failure
     assert not failure_of({"num_gpus": 2, "health_check": {"gpus": False}}, tmp_path)
+
+
+def node_that_lost_gpu_1_of_4(directory, settings, visible=None):
+    lines = [f"GPU {index}: Model (UUID: GPU-{index}abc)" if index != 1 else "Unknown Error" for index in range(4)]
+    (directory / "nvidia-smi").write_text("#!/bin/sh\n" + "".join(f"echo '{line}'\n" for line in lines) + "exit 255")
+    (directory / "nvidia-smi").chmod(0o755)
+    environ = {"PATH": str(directory), "CUDA_VISIBLE_DEVICES": visible or ""}
+    return get_head_node(Config.model_validate({"head": settings})).spec, RayEnvironment("ray", "python", (), environ)
+
+
+@pytest.mark.parametrize(
+    ("visible", "lost"),
+    [(None, "1"), ("3, 1", "1"), ("GPU-0a,GPU-1a", "GPU-1a"), ("2,3", ""), ("2,3,1", ""), ("GPU-0a,GPU-3abc", "")],
+)
+def test_each_gpu_that_ray_assigns_must_be_listed(tmp_path, visible, lost):
+    failure = run_health_check(*node_that_lost_gpu_1_of_4(tmp_path, {"num_gpus": 2}, visible))
+    assert f"the GPU {lost}," in failure if lost else not failure
+
+
+@pytest.mark.parametrize(("settings", "count"), [({}, 1), ({"num_gpus": 0}, 0)])
+def test_a_failing_driver_is_reported_when_ray_detects_the_gpus(tmp_path, settings, count):
+    warnings = get_gpu_driver_warnings(*node_that_lost_gpu_1_of_4(tmp_path, settings))
+    assert ["Unknown Error" in warning for warning in warnings] == [True] * count
 
 
 class Cluster:
