@@ -12,9 +12,9 @@ from typing import Any, ClassVar
 import click
 
 from sage_cli.completion import make_completion_command
+from sage_cli.formats import VERSION
 
 DISTRIBUTION = "sage-cluster-lab"
-VERSION = "0.4.0"
 INTERRUPTED_EXIT_STATUS = 130
 """The exit status after Ctrl-C. By shell convention, it is 128 + SIGINT."""
 MAX_HELP_WIDTH = 110

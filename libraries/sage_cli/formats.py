@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+VERSION = "0.4.0"
+"""The number of this release."""
 FORMAT_VERSION = 3
 FORMAT_VERSION_KEY = "format_version"
 FORMAT_VERSION_ENTRY: Mapping[str, int] = {FORMAT_VERSION_KEY: FORMAT_VERSION}

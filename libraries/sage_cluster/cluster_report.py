@@ -231,6 +231,11 @@ class ClusterReport:
                 f" (process {dead_pid} was killed)" if (dead_pid := self._supervisor_process.died()) else ""
             )
             yield f"no supervisor, though recovery is on{killed_process_note}: sage-cluster start launches one"
+        elif self._supervisor_process.breaks_on_upgrade():
+            yield (
+                "the supervisor is of an earlier release, which fails once its installed files are replaced: assume "
+                "that nothing is repaired until sage-cluster start replaces it; Ray keeps running"
+            )
         elif self._supervisor_process.is_outdated():
             yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray keeps running"
 

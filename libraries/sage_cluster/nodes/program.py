@@ -13,7 +13,7 @@ import json
 import re
 import zlib
 from base64 import b64encode
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
 from importlib.resources import files
 from importlib.resources.abc import Traversable
@@ -123,24 +123,32 @@ def bundle_module_as_program(module_name: str) -> str:
     )
 
 
+@cache
+def load_node_sources() -> dict[str, str]:
+    """Read all of `sage_cluster.on_node` once, and return each module's source by its name.
+
+    A long-running process calls this early, because an upgrade replaces the files with ones that its code does not fit.
+    """
+    return dict(_iter_sources(ON_NODE_PACKAGE, files(ON_NODE_PACKAGE)))
+
+
+def _iter_sources(package: str, directory: Traversable) -> Iterator[tuple[str, str]]:
+    for entry in directory.iterdir():
+        if entry.name.endswith(".py"):
+            yield f"{package}.{entry.name.removesuffix('.py')}", entry.read_text("utf-8")
+        elif entry.name != "__pycache__" and entry.is_dir():
+            yield from _iter_sources(f"{package}.{entry.name}", entry)
+
+
 def _collect_module_sources(module: str, source_by_module: dict[str, str]) -> None:
     """Add a module's source to ``source_by_module``, and recursively add the on_node modules that it imports."""
     if module in source_by_module:
         return
-    source = TYPE_CHECKING_PATTERN.sub(
-        lambda match: "\n" * match[0].count("\n"), _find_module_file(module).read_text("utf-8")
-    )
+    source = TYPE_CHECKING_PATTERN.sub(lambda match: "\n" * match[0].count("\n"), load_node_sources()[module])
     source_by_module[module] = DOCSTRING_PATTERN.sub(
         lambda match: f'{match["indent"]}""' + "\n" * match["text"].count("\n"), source
     )
     for imported_module, import_list in IMPORT_PATTERN.findall(source):
         candidate_submodules = [f"{imported_module}.{name}" for name in re.findall(r"\w+", import_list)]
-        for dependency in [name for name in candidate_submodules if _find_module_file(name).is_file()] or [
-            imported_module
-        ]:
+        for dependency in [name for name in candidate_submodules if name in load_node_sources()] or [imported_module]:
             _collect_module_sources(dependency, source_by_module)
-
-
-def _find_module_file(module: str) -> Traversable:
-    *packages, name = module.removeprefix(f"{ON_NODE_PACKAGE}.").split(".")
-    return files(ON_NODE_PACKAGE).joinpath(*packages, f"{name}.py")

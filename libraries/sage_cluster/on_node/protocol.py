@@ -346,6 +346,7 @@ class LockHolder(TypedDict):
     host: str
     since: str
     format_version: NotRequired[int]
+    release: NotRequired[str]
 
 
 class LeaseHolder(LockHolder):

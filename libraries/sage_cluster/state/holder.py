@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import json
 import os
+import re
 import signal
 import socket
 from contextlib import suppress
@@ -12,7 +13,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import cast
 
-from sage_cli.formats import FORMAT_VERSION, FORMAT_VERSION_KEY
+from sage_cli.formats import FORMAT_VERSION, FORMAT_VERSION_KEY, VERSION
 from sage_cluster.on_node.processes import ProcessHandle, get_process_uid, read_process_stat
 from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import Operation
@@ -30,6 +31,7 @@ def make_holder_for_this_process(operation: Operation) -> LockHolder:
         "host": socket.gethostname(),
         "since": current_timestamp(),
         "format_version": FORMAT_VERSION,
+        "release": VERSION,
     }
 
 
@@ -42,6 +44,7 @@ def parse_holder(text: str) -> LockHolder | None:
     if not isinstance(fields, dict) or not fields.keys() >= LockHolder.__annotations__.keys() - {
         FORMAT_VERSION_KEY,
         "kind",
+        "release",
     }:
         return None
     has_valid_int_fields = all(type(fields[name]) is int for name in ("pid", "start")) and 0 < fields["pid"] <= MAX_PID
@@ -91,6 +94,12 @@ def is_running_older_version(holder: LockHolder) -> bool:
     recognised because it writes no ``kind`` field.
     """
     return "kind" not in holder or holder.get("format_version", 0) < FORMAT_VERSION
+
+
+def is_from_earlier_release(holder: LockHolder) -> bool:
+    """Return whether the lock holder runs any earlier release. Releases before 0.4.0 do not record their number."""
+    holders, ours = ([*map(int, re.findall(r"\d+", str(text)))] for text in (holder.get("release", ""), VERSION))
+    return holders < ours
 
 
 def is_local_holder(holder: LockHolder) -> bool:

@@ -18,11 +18,12 @@ from typing import Any, BinaryIO, cast
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConfigNotFoundError, SageError
+from sage_cluster.nodes.program import load_node_sources
 from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import SUPERVISE_OPERATION, SUPERVISE_SERVICE_OPERATION, Kind, get_operation_kind
 from sage_cluster.operations.operations import PREEMPT_SIGNAL
 from sage_cluster.ssh import key_file
-from sage_cluster.state.holder import is_alive, is_local_holder, is_running_older_version, send_signal
+from sage_cluster.state.holder import is_alive, is_from_earlier_release, is_local_holder, send_signal
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.lock import PRIVATE_FILE_MODE, Lock, LockTimeoutError, make_lock_open_error
 from sage_cluster.state.paths import StatePaths
@@ -56,6 +57,7 @@ class SupervisorProcess:
         Set ``is_service`` when running as a systemd service. If another supervisor is running, a service waits for it
         to exit, and any other caller gets a SageError. A service also keeps running after the cluster is stopped.
         """
+        load_node_sources()
         config_manager = ConfigManager(self._config_path)
         config_manager.load()  # a missing or broken file fails now, not after the wait
         while is_service and not wait_until(
@@ -112,7 +114,12 @@ class SupervisorProcess:
     def is_outdated(self) -> bool:
         """Return whether a supervisor from an earlier release is running on this machine."""
         holder = self._lock.get_current_holder()
-        return holder is not None and is_running_older_version(holder) and self.is_running()
+        return holder is not None and is_from_earlier_release(holder) and self.is_running()
+
+    def breaks_on_upgrade(self) -> bool:
+        """Return whether the supervisor reads its installed files while it runs, as all before release 0.4.0 did."""
+        holder = self._lock.get_current_holder()
+        return holder is not None and "release" not in holder
 
     def end_outdated(self) -> None:
         """Stop a supervisor from an earlier release, so that it can be replaced. A failure is logged as a warning."""

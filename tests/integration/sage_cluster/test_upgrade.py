@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import shutil
+import subprocess
+import sys
 
 import psutil
 import pytest
 
+import sage_cli
+import sage_cluster
 from sage_cluster import NodeState
 from sage_lab.faults import cluster_processes
 from tests.releases import RELEASES
@@ -59,7 +64,7 @@ def has_ended(process):
 def test_status_start_repair_rollback_and_stop(lab, cluster_manager, old_supervisor):
     cluster, before = cluster_manager, raylets(cluster_manager)
     assert tuple(before) == NODES
-    assert "of an earlier release" in " ".join(cluster.status_cluster().warnings)
+    assert "nothing is repaired until sage-cluster start" in " ".join(cluster.status_cluster().warnings)
 
     result = cluster.start_cluster()
     assert result.success, result.message
@@ -90,6 +95,25 @@ def test_stop_alone_ends_ray_and_the_supervisor(lab, cluster_manager, old_superv
     assert result.success, result.message
     assert has_ended(old_supervisor)
     wait_for(lambda: [found for node in NODES for found in cluster_processes(lab, node)], [], 30)
+
+
+def test_the_supervisor_repairs_after_its_files_are_gone(lab, cluster_manager, tmp_path):
+    cluster, installed = cluster_manager, tmp_path / "installed"
+    assert cluster.stop_cluster().success
+    cluster.config.set("recovery.enabled", True)
+    for package in (sage_cli, sage_cluster):
+        shutil.copytree(package.__path__[0], installed / package.__name__)
+    start = [sys.executable, "-P", "-m", "sage_cluster.cli", "--config", cluster.config.path, "start"]
+    subprocess.run(start, env={**os.environ, "PYTHONPATH": str(installed)}, check=True, timeout=300)
+    try:
+        shutil.rmtree(installed)
+        for node, program in (("worker-1", "raylet"), ("head", "gcs_server")):
+            before = raylets(cluster)[node]
+            lab.run(node, ["sh", "-c", f"kill -KILL $(ps -C {program} -o pid=)"])
+            wait_for(lambda node=node, before=before: raylets(cluster).get(node) not in {None, before}, True, 120)
+        assert "Traceback" not in cluster.supervision.log_path.read_text()
+    finally:
+        cluster.stop_cluster(force=True, wait=60)
 
 
 @pytest.mark.skipif(not is_in_history("91d74fc"), reason="the commit is not in this clone: git fetch --unshallow")
