@@ -6,7 +6,7 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from http import HTTPStatus
@@ -46,14 +46,48 @@ class JobClient:
         """Return all jobs, oldest first."""
         return sorted(json.loads(self._request("GET", "jobs/") or "[]"), key=lambda job: job.get("start_time") or 0)
 
+    def fetch_job(self, name: str) -> dict[str, Any] | None:
+        """Return Ray's record of the job with this job ID or submission ID, or None if there is none."""
+        job: dict[str, Any] | None = json.loads(self._request("GET", f"jobs/{quote(name or ' ', safe='')}") or "null")
+        return job
+
+    def stream_job_output(self, name: str, on_output: Callable[[str], None], is_running: Callable[[], bool]) -> bool:
+        """Pass a job's output to ``on_output`` as it arrives. Return False if the stream broke off.
+
+        The dashboard answers no pings, so ``is_running`` is called after each silence to decide whether to wait on.
+        """
+        import asyncio
+
+        import aiohttp
+
+        async def stream() -> bool:
+            url = f"http://127.0.0.1:{self.local_port}/api/jobs/{quote(name, safe='')}/logs/tail"
+            async with aiohttp.ClientSession(headers={"User-Agent": USER_AGENT, **self._auth_headers}) as session:
+                socket = await asyncio.wait_for(session.ws_connect(url, max_msg_size=0), self.timeout_seconds)
+                while True:
+                    try:
+                        message = await socket.receive(self.timeout_seconds)
+                    except TimeoutError:
+                        if is_running():
+                            continue
+                        return False
+                    if message.type is not aiohttp.WSMsgType.TEXT:
+                        return message.type is aiohttp.WSMsgType.CLOSE and message.data == aiohttp.WSCloseCode.OK
+                    on_output(message.data)
+
+        try:
+            return asyncio.run(stream())
+        except (aiohttp.ClientError, TimeoutError, NodeError):
+            return False
+
     def find_submission_id(self, name: str) -> str:
         """Return a job's submission ID.
 
         ``name`` is a job ID, a submission ID, or the name of a job in the configuration. Raises NodeError if no
         submitted job matches.
         """
-        if response_body := self._request("GET", f"jobs/{quote(name or ' ', safe='')}"):
-            matching_jobs = [json.loads(response_body)]
+        if job := self.fetch_job(name):
+            matching_jobs = [job]
         else:
             matching_jobs = [
                 job

@@ -34,6 +34,7 @@ def job() -> None:
     Examples:
       sage-cluster job list
       sage-cluster job logs --follow train-1
+      sage-cluster job status --wait train-1
       sage-cluster job stop train-1
     """
 
@@ -61,10 +62,16 @@ def list_jobs(call: CliInvocation) -> None:
 
 
 @job.command()
+@click.option("--wait", "should_wait", is_flag=True, help="Wait until the job ends, and exit as `submit` does.")
 @job_argument
 @click.pass_obj
-def status(call: CliInvocation, name: str) -> None:
-    """Show the state of a job."""
+def status(call: CliInvocation, should_wait: bool, name: str) -> None:
+    """Show the state of a job.
+
+    With --wait, exits with 0 if the job succeeds, 1 if it fails, 4 if it is stopped, and 3 if its outcome is unknown.
+    """
+    if should_wait:
+        sys.exit(_follow_job(call, name, print_output=False))
     _run_ray_job_subcommand(call, name, "status")
 
 
@@ -74,7 +81,12 @@ def status(call: CliInvocation, name: str) -> None:
 @click.pass_obj
 def logs(call: CliInvocation, follow: bool, name: str) -> None:
     """Print the output of a job."""
-    _run_ray_job_subcommand(call, name, "logs", *["--follow"] * follow)
+    from sage_cluster.cli.job_outcome import UNKNOWN_OUTCOME_EXIT_STATUS
+
+    if not follow:
+        _run_ray_job_subcommand(call, name, "logs")
+    elif _follow_job(call, name, print_output=True) == UNKNOWN_OUTCOME_EXIT_STATUS:
+        sys.exit(UNKNOWN_OUTCOME_EXIT_STATUS)
 
 
 @job.command()
@@ -84,6 +96,21 @@ def logs(call: CliInvocation, follow: bool, name: str) -> None:
 def stop(call: CliInvocation, no_wait: bool, name: str) -> None:
     """Stop a job and wait until it has ended."""
     _run_ray_job_subcommand(call, name, "stop", *["--no-wait"] * no_wait)
+
+
+def _follow_job(call: CliInvocation, name: str, *, print_output: bool) -> int:
+    from sage_cluster.cli.job_client import open_job_client
+    from sage_cluster.cli.job_outcome import UNKNOWN_OUTCOME_EXIT_STATUS, JobFollower
+    from sage_cluster.errors import NodeError, SshError
+
+    try:
+        with open_job_client(call) as client:
+            return JobFollower(client, client.find_submission_id(name)).report_outcome(print_output=print_output)
+    except (NodeError, SshError) as error:
+        if print_output:
+            raise
+        click.secho(str(error), fg="red", err=True)  # a script must not take the status 1 for the job's failure
+        return UNKNOWN_OUTCOME_EXIT_STATUS
 
 
 def _run_ray_job_subcommand(call: CliInvocation, name: str, *command: str) -> None:

@@ -199,7 +199,8 @@ def journal(call: CliInvocation, last: int) -> None:
         return
     for event in events:
         outcome_label = {True: "ok", False: "FAILED", None: ""}[event.get("success")]
-        details = (str(event.get(key, "")) for key in ("operation", "node", "state", "action", "reason", "error"))
+        keys = ("operation", "node", "job", "state", "action", "reason", "error")
+        details = (str(event.get(key, "")) for key in keys)
         click.echo("  ".join(filter(None, (format_local_time(event["time"]), event["event"], *details, outcome_label))))
     if not events:
         click.echo("the journal of this cluster is empty", err=True)

@@ -106,6 +106,7 @@ def submit(
     no_wait: bool,
     runtime_env: str | None,
     runtime_env_json: str | None,
+    submission_id: str | None,
     verbose: int,
     arguments: tuple[str, ...],
     **ray_options: object,
@@ -113,8 +114,10 @@ def submit(
     """Run a job on the cluster and stream its output.
 
     Uses `ray job submit` through an SSH tunnel. Secrets, caches and files in .gitignore or .rayignore are not
-    uploaded; `!NAME` in .rayignore includes a file. The limit is 100 MiB after compression. Exits with 0 if the job
-    succeeds.
+    uploaded; `!NAME` in .rayignore includes a file. The limit is 100 MiB after compression.
+
+    Exits with 0 if the job succeeds, 1 if it fails, and 4 if it is stopped. A lost connection is made again; if that
+    fails, the status is 3, and the job may still run.
 
     \b
     Examples:
@@ -122,11 +125,13 @@ def submit(
       sage-cluster submit -- 'python prepare.py && python job.py'
       sage-cluster submit --no-wait --working-dir app -- python train.py --epochs 3
     """
+    import secrets
     import tempfile
 
     import yaml
 
     from sage_cluster.cli.job_client import open_job_client
+    from sage_cluster.cli.job_outcome import UNKNOWN_OUTCOME_EXIT_STATUS, JobFollower
 
     if len(arguments) == 1 and " " in arguments[0] and not os.path.lexists(Path(working_dir or ".", arguments[0])):
         arguments = ("sh", "-c", *arguments)  # Ray would treat the whole line as a program name
@@ -135,17 +140,25 @@ def submit(
         job_runtime_env["working_dir"] = working_dir or job_runtime_env.get("working_dir") or "."
     archives = _pack_directories(call, job_runtime_env)
     options = [f"--{name.replace('_', '-')}={value}" for name, value in ray_options.items() if value is not None]
-    options += ["--no-wait"] * no_wait + ["--verbose"] * verbose
+    job_id = submission_id or f"raysubmit_{secrets.token_hex(8)}"  # known here even if Ray's answer is lost
+    options += [f"--submission-id={job_id}", "--no-wait", *["--verbose"] * verbose]
     # The variables go into a private file, since other users can read a command line.
     with open_job_client(call) as client, tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+        is_id_taken = bool(submission_id and client.fetch_job(submission_id))
         for path_reference, archive in archives:
             path_reference.set_value(client.upload_archive(archive))
         yaml.safe_dump(job_runtime_env, file)
         file.flush()
         exit_status = client.run_ray_job_command("submit", *options, "--runtime-env", file.name, "--", *arguments)
-    if no_wait and not exit_status:
-        click.echo("From this machine, use 'sage-cluster job' in place of 'ray job'.", err=True)
-    sys.exit(exit_status)
+        follower = JobFollower(client, job_id)
+        if exit_status and (is_id_taken or not follower.may_exist()):
+            sys.exit(exit_status)
+        if not no_wait:
+            sys.exit(follower.report_outcome(print_output=True))
+    if exit_status:
+        click.echo(f"the job may have been submitted all the same; ask: sage-cluster job status {job_id}", err=True)
+        sys.exit(UNKNOWN_OUTCOME_EXIT_STATUS)
+    click.echo("From this machine, use 'sage-cluster job' in place of 'ray job'.", err=True)
 
 
 def _read_runtime_env(yaml_path: str | None, json_text: str | None) -> dict[str, Any]:

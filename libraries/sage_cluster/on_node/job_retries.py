@@ -20,7 +20,13 @@ from sage_cluster.on_node.job_runs import (
     write_job_failures,
 )
 from sage_cluster.on_node.record import read_succeeded_job_keys
-from sage_cluster.on_node.rest_api import MAX_RAY_MESSAGE_CHARACTERS, RayRestClient, get_run_number, shorten_ray_message
+from sage_cluster.on_node.rest_api import (
+    MAX_RAY_MESSAGE_CHARACTERS,
+    RayRestClient,
+    get_run_number,
+    remove_log_noise,
+    shorten_ray_message,
+)
 from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.work import WORK_CONFIG_FILE_NAME, lock_work_config_file
 
@@ -109,7 +115,9 @@ def _get_error_message(run: dict[str, Any], raylet: Process) -> str:
     path = f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log"
     with suppress(OSError), open(path, "rb") as log:
         log.seek(max(0, os.path.getsize(path) - LOG_TAIL_BYTES))
-        exception_lines = EXCEPTION_LINE_PATTERN.findall(log.read(LOG_TAIL_BYTES).decode(errors="replace"))
+        exception_lines = EXCEPTION_LINE_PATTERN.findall(
+            remove_log_noise(log.read(LOG_TAIL_BYTES).decode(errors="replace"))
+        )
         if exception_lines and exception_lines[-1] not in ray_message:
             return f"{exception_lines[-1][:MAX_RAY_MESSAGE_CHARACTERS]}\n...{ray_message}"
     return ray_message

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from http.client import HTTPConnection, HTTPException
 from typing import TYPE_CHECKING
 
@@ -23,6 +24,10 @@ PACKAGES_API_PATH = "/api/packages/"
 HTTP_NOT_FOUND = 404
 HTTP_NOT_IMPLEMENTED = 501
 MAX_RAY_MESSAGE_CHARACTERS = 1000
+COLOUR_CODE_PATTERN = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")
+WRAPPED_ENTRYPOINT_PATTERN = re.compile(
+    r"(?:Running entrypoint for job \S+ \(\n(?s:.*?))?\) && \{ touch .*finished-.* \|\| true; \}\n?"
+)
 
 
 class WorkError(CannotError):
@@ -115,6 +120,15 @@ def get_run_number(run: dict[str, Any]) -> int:
 def shorten_ray_message(message: str | None) -> str:
     """Shorten Ray's status message for a job or a Serve application.
 
-    The traceback of Ray's job manager is removed, and only the end of the remaining text is kept.
+    The traceback of Ray's job manager is removed, and only the last whole lines of the remaining text are kept.
     """
-    return (message or "").partition(" Full traceback:")[0].strip()[-MAX_RAY_MESSAGE_CHARACTERS:]
+    text = remove_log_noise((message or "").partition(" Full traceback:")[0]).strip()
+    if len(text) <= MAX_RAY_MESSAGE_CHARACTERS:
+        return text
+    tail = text[-MAX_RAY_MESSAGE_CHARACTERS - 1 :]
+    return tail.partition("\n")[2] or tail[1:]
+
+
+def remove_log_noise(text: str) -> str:
+    """Remove colour codes, and Ray's quote of the shell code that `submit_job` puts around a job's command."""
+    return WRAPPED_ENTRYPOINT_PATTERN.sub("", COLOUR_CODE_PATTERN.sub("", text))

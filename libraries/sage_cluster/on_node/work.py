@@ -342,7 +342,9 @@ def _build_status_rows(
             if not was_retried and (run or failure["is_exhausted"]):  # without a run, it failed on an earlier head
                 retry_prefix = "" if failure["is_final"] else "a retry is pending after: "
                 row["state"], row["message"] = "FAILED", retry_prefix + failure["error"]
-            row["attempts"], row["last_error"] = failure["attempt"] + was_retried, failure["error"]
+            row["attempts"] = failure["attempt"] + was_retried
+            if state != "SUCCEEDED":
+                row["last_error"] = failure["error"]
         elif state != "NOT_STARTED":
             row["attempts"] = 1
         rows.append(row)

@@ -8,6 +8,7 @@ import subprocess
 import sys
 from contextlib import closing
 
+import psutil
 import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
@@ -107,6 +108,20 @@ def test_a_job_is_submitted_without_secrets_and_managed(cluster):
     assert "files run.sh" in run(cluster, "job", "logs", "--follow", "one")
     assert "stopped" in run(cluster, "job", "status", "one")
     assert "no submitted job 'two'" in run(cluster, "job", "stop", "two", status=1)
+    run(cluster, "job", "status", "--wait", "one", status=4)
+
+
+def test_submit_follows_a_job_across_a_lost_ssh_connection(cluster, lab):
+    gate, script = "/tmp/submit-gate", "echo one; until rm $0 2>/dev/null; do sleep 0.2; done; echo two"
+    argv = [sys.executable, "-m", "sage_cluster.cli", "--config", cluster.config.path, "submit", "--no-upload", "--"]
+    with subprocess.Popen([*argv, "sh", "-c", script, gate], stdout=subprocess.PIPE, text=True) as submit:
+        assert "one\n" in submit.stdout
+        (connection,) = (one for one in psutil.Process(submit.pid).net_connections() if one.raddr[1:] == (22,))
+        lab.run("head", ["sh", "-c", f"kill $(ss -Htnp dport = {connection.laddr.port} | grep -oP 'pid=\\K\\d+')"])
+        wait_for(lambda: connection in psutil.Process(submit.pid).net_connections(), False, 30)
+        lab.run("head", ["touch", gate], user="sage")
+        rest = submit.stdout.read().splitlines()
+    assert (submit.returncode, rest.count("one"), rest.count("two")) == (0, 0, 1)
 
 
 def test_a_local_working_directory_is_uploaded_updated_and_restored(cluster):

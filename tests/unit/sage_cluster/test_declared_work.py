@@ -293,6 +293,18 @@ def test_a_failure_is_counted_and_retried_once_whoever_asks(ray):
     assert states(ray) == ["FAILED", "RUNNING"]
     (row,) = work.get_work_status_rows(ray.spec, ray.raylet)
     assert (row["state"], row["attempts"], row["last_error"]) == ("RUNNING", 2, "worker lost")
+    ray.jobs[-1]["status"] = "SUCCEEDED"
+    (row,) = work.get_work_status_rows(ray.spec, ray.raylet)
+    assert (row["attempts"], row.get("last_error")) == (2, None)
+
+
+@pytest.mark.parametrize("filler", [0, 200])
+def test_an_error_is_shown_in_whole_lines_without_colours_or_our_shell_code(ray, filler):
+    ray.apply(etl="run")
+    log = f"Running entrypoint for job etl-1: {ray.jobs[-1]['entrypoint']}\n" + "a whole line\n" * filler
+    ray.jobs[-1].update(status="FAILED", message=f"{log}\x1b[31mno database\x1b[0m\n")
+    (row,) = work.get_work_status_rows(ray.spec, ray.raylet)
+    assert set(row["message"].splitlines()) - {"a whole line"} == {"no database"}
 
 
 def test_a_retry_that_was_not_stored_is_found(ray):

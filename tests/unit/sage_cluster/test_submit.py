@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 import zipfile
 from contextlib import nullcontext
 from pathlib import Path
@@ -11,7 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from sage_cluster.cli import job_client
+from sage_cluster.cli import job_client, job_outcome
 from sage_cluster.cli.job_client import JobClient
 from sage_cluster.cli.submit import submit
 from sage_cluster.errors import NodeError
@@ -22,13 +23,19 @@ from tests.support.projects import lay_out
 class Client:
     arguments = None
 
+    def fetch_job(self, _):
+        return {"status": "SUCCEEDED"} if self.arguments else None
+
+    def stream_job_output(self, *_):
+        return True
+
     def upload_archive(self, archive):
         return zipfile.ZipFile(io.BytesIO(archive.data)).namelist()[:-1]
 
     def run_ray_job_command(self, _, *arguments):
         at = arguments.index("--runtime-env")
         self.environment = yaml.safe_load(Path(arguments[at + 1]).read_text())
-        self.arguments = " ".join(arguments[:at] + arguments[at + 2 :])
+        self.arguments = re.sub(r"raysubmit_\w+", "ID", " ".join(arguments[:at] + arguments[at + 2 :]))
         return 0
 
 
@@ -38,6 +45,7 @@ def client(tmp_path, monkeypatch):
     monkeypatch.chdir(lay_out(tmp_path, files))
     monkeypatch.setenv("SAGE_CONFIG", str(unreachable_cluster(tmp_path)))
     client = Client()
+    monkeypatch.setattr(job_outcome, "replace", lambda client, **_: client)
     monkeypatch.setattr(job_client, "open_job_client", lambda _: nullcontext(client))
     return client
 
@@ -52,9 +60,12 @@ def test_every_option_of_ray_is_known():
 @pytest.mark.parametrize(
     ("given", "passed"),
     [
-        ("--job-id a --entrypoint-memory 0 -- x --no-wait", "--submission-id=a --entrypoint-memory=0 -- x --no-wait"),
-        ("x -v --address a", "-- x -v --address a"),
-        ("x --no-wait --working-dir src -- --no-upload", "--no-wait -- x --no-upload"),
+        (
+            "--job-id a --entrypoint-memory 0 -- x --no-wait",
+            "--entrypoint-memory=0 --submission-id=a --no-wait -- x --no-wait",
+        ),
+        ("x -v --address a", "--submission-id=ID --no-wait -- x -v --address a"),
+        ("x --no-wait --working-dir src -- --no-upload", "--submission-id=ID --no-wait -- x --no-upload"),
     ],
 )
 def test_options_are_told_from_the_command(client, given, passed):
@@ -94,7 +105,7 @@ def test_wrong_usage_submits_nothing(client, given):
 
 def test_a_command_in_one_argument_runs_in_a_shell(client):
     call("submit", "--", "a && b > c")
-    assert client.arguments == "-- sh -c a && b > c"
+    assert client.arguments.endswith(" -- sh -c a && b > c")
 
 
 def test_a_driver_that_was_not_submitted_is_named_with_its_process(monkeypatch):

@@ -1,0 +1,116 @@
+"""Follows a job until it ends, also across lost connections, and turns its outcome into an exit status."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from sage_cluster.errors import NodeError
+from sage_cluster.on_node.rest_api import shorten_ray_message
+from sage_cluster.waiting import Deadline
+
+if TYPE_CHECKING:
+    from sage_cluster.cli.job_client import JobClient
+
+UNKNOWN_OUTCOME_EXIT_STATUS = 3
+EXIT_STATUS_AND_TEXT_BY_STATE = {"SUCCEEDED": (0, "succeeded"), "FAILED": (1, "failed"), "STOPPED": (4, "was stopped")}
+RECONNECT_SECONDS = 120.0
+REQUEST_TIMEOUT_SECONDS = 15.0
+POLL_SECONDS = 2.0
+
+
+class UnknownOutcomeError(NodeError):
+    """Whether a job runs, or how it ended, cannot be found out."""
+
+
+class JobFollower:
+    """Waits for one submitted job."""
+
+    def __init__(self, client: JobClient, submission_id: str) -> None:
+        self._client, self._id = replace(client, timeout_seconds=REQUEST_TIMEOUT_SECONDS), submission_id
+        self._printed_length = 0
+
+    def report_outcome(self, *, print_output: bool) -> int:
+        """Wait until the job has ended, print its outcome, and return the exit status for it."""
+        try:
+            job = self._wait(print_output=print_output)
+        except UnknownOutcomeError as error:
+            click.secho(str(error), fg="red", err=True)
+            return UNKNOWN_OUTCOME_EXIT_STATUS
+        except KeyboardInterrupt:
+            click.echo(f"the job runs on; to end it: sage-cluster job stop {self._id}", err=True)
+            raise
+        exit_status, text = EXIT_STATUS_AND_TEXT_BY_STATE[job["status"]]
+        click.secho(f"Job '{self._id}' {text}", fg="red" if exit_status else "green")
+        if job["status"] == "FAILED" and (message := shorten_ray_message(job.get("message"))):
+            click.echo(f"Status message: {message}")
+        return exit_status
+
+    def may_exist(self) -> bool:
+        """Return False only if the head answers that it has no such job."""
+        try:
+            return self._client.fetch_job(self._id) is not None
+        except NodeError:
+            return True
+
+    def _wait(self, *, print_output: bool) -> dict[str, Any]:
+        job = self._fetch_job()
+        while print_output:
+            had_ended = job["status"] in EXIT_STATUS_AND_TEXT_BY_STATE
+            is_complete = self._client.stream_job_output(self._id, self._make_printer(), self._is_running)
+            job = self._fetch_job()
+            if job["status"] not in EXIT_STATUS_AND_TEXT_BY_STATE:
+                time.sleep(POLL_SECONDS)
+            elif is_complete or had_ended:
+                if not is_complete:
+                    click.secho("the end of the job's output may be missing", fg="yellow", err=True)
+                break
+        while job["status"] not in EXIT_STATUS_AND_TEXT_BY_STATE:
+            time.sleep(POLL_SECONDS)
+            job = self._fetch_job()
+        return job
+
+    def _make_printer(self) -> Callable[[str], None]:
+        """Return a function that prints only the new part of a stream. Ray sends each stream from the beginning."""
+        received_length = 0
+
+        def print_new_text(text: str) -> None:
+            nonlocal received_length
+            click.echo(text[max(0, self._printed_length - received_length) :], nl=False, color=True)
+            received_length += len(text)
+            self._printed_length = max(self._printed_length, received_length)
+
+        return print_new_text
+
+    def _is_running(self) -> bool:
+        job = self._client.fetch_job(self._id)
+        return job is not None and job["status"] not in EXIT_STATUS_AND_TEXT_BY_STATE
+
+    def _fetch_job(self) -> dict[str, Any]:
+        deadline = None
+        while True:
+            try:
+                job = self._client.fetch_job(self._id)
+                break
+            except NodeError as error:
+                if deadline is None:
+                    deadline = Deadline(RECONNECT_SECONDS)
+                    click.secho(f"no contact with the head; trying for {RECONNECT_SECONDS:g} s", fg="yellow", err=True)
+                if deadline.has_expired():
+                    raise UnknownOutcomeError(
+                        f"contact was lost, and the job {self._id} may still run: {error.what}",
+                        where="head",
+                        fix=f"before you submit it again, ask: sage-cluster job status --wait {self._id}",
+                    ) from error
+                time.sleep(POLL_SECONDS)
+        if job is None:
+            raise UnknownOutcomeError(
+                f"Ray has no record of the job {self._id}, as happens after a restart of the head",
+                where="head",
+                fix="see 'sage-cluster journal', and check the job's results before you submit it again",
+            )
+        return job

@@ -1,0 +1,90 @@
+"""The exit status of `submit` and `job`, against a server that answers as Ray's Jobs API does."""
+
+import asyncio
+import threading
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+from aiohttp import web
+
+from sage_cluster.cli import job_client, job_outcome
+from tests.support.cluster_command import call, unreachable_cluster
+
+SUBMIT = ("submit", "--no-upload", "--submission-id", "train", "--", "x")
+
+
+@pytest.fixture
+def ray(tmp_path, monkeypatch):
+    """Each stream sends its lines, leaves the job in a state, and ends as said. The state "down" is a lost head."""
+    ray = SimpleNamespace(state=None, streams=[], submit_status=0, submitted_state="RUNNING")
+
+    async def describe(_):
+        status = {None: 404, "down": 502}.get(ray.state, 200)
+        return web.json_response({"submission_id": "train", "status": ray.state, "message": "why"}, status=status)
+
+    async def tail(request):
+        lines, ray.state, end = ray.streams.pop(0)
+        socket = web.WebSocketResponse()
+        await socket.prepare(request)
+        for line in lines:
+            await socket.send_str(line)
+        if end == "cut":
+            request.transport.close()
+        elif end == "silent":
+            await socket.receive()
+        return socket
+
+    def submit(*_):
+        ray.state = ray.state or ray.submitted_state
+        return ray.submit_status
+
+    application = web.Application()
+    application.add_routes([web.get("/api/jobs/train", describe), web.get("/api/jobs/train/logs/tail", tail)])
+    loop, runner = asyncio.new_event_loop(), web.AppRunner(application)
+    loop.run_until_complete(runner.setup())
+    loop.run_until_complete(web.TCPSite(runner, "127.0.0.1", 0).start())
+    (thread := threading.Thread(target=loop.run_forever)).start()
+    client = job_client.JobClient(runner.addresses[0][1], 5, "")
+    monkeypatch.setenv("SAGE_CONFIG", str(unreachable_cluster(tmp_path)))
+    monkeypatch.setattr(job_client, "open_job_client", lambda _: nullcontext(client))
+    monkeypatch.setattr(job_client.JobClient, "run_ray_job_command", submit)
+    for name, seconds in {"POLL_SECONDS": 0.01, "RECONNECT_SECONDS": 0.05, "REQUEST_TIMEOUT_SECONDS": 1}.items():
+        monkeypatch.setattr(job_outcome, name, seconds)
+    yield ray
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    loop.run_until_complete(runner.cleanup())
+    loop.close()
+
+
+@pytest.mark.parametrize(("state", "status"), [("SUCCEEDED", 0), ("FAILED", 1), ("STOPPED", 4), ("down", 3), (None, 3)])
+def test_the_outcome_is_the_exit_status(ray, state, status):
+    ray.streams = [(["epoch 1\n"], state, "closed")]
+    result = call(*SUBMIT)
+    assert (result.exit_code, "train" in result.output) == (status, True)
+    assert call("job", "status", "--wait", "train").exit_code == status
+
+
+@pytest.mark.parametrize("first", [(["1\n2"], "RUNNING", "cut"), (["1\n"], "SUCCEEDED", "silent")])
+def test_a_broken_stream_is_followed_on_without_repeating_output(ray, first):
+    ray.streams = [first, (["1", "\n2\n3", "\n"], "SUCCEEDED", "closed")]
+    result = call(*SUBMIT)
+    assert (result.exit_code, result.stdout) == (0, "1\n2\n3\nJob 'train' succeeded\n")
+
+
+def test_following_the_output_of_a_failed_job_succeeds_and_admits_a_gap(ray):
+    ray.state, ray.streams = "FAILED", [([], "FAILED", "cut")]
+    result = call("job", "logs", "--follow", "train")
+    assert (result.exit_code, "may be missing" in result.stderr) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "options", "status"),
+    [(None, "RUNNING", (), 0), (None, "RUNNING", ("--no-wait",), 3), (None, None, (), 1), ("SUCCEEDED", None, (), 1)],
+    ids=["answer lost", "answer lost without waiting", "refused", "id of an earlier job"],
+)
+def test_a_failed_submission(ray, before, after, options, status):
+    ray.state, ray.submitted_state, ray.submit_status = before, after, 1
+    ray.streams = [([], "SUCCEEDED", "closed")]
+    assert call(SUBMIT[0], *options, *SUBMIT[1:]).exit_code == status
