@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import subprocess
 from collections.abc import Callable, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
@@ -17,6 +17,7 @@ from sage_cluster.config.schema import parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, REPAIRS_PAUSED_KEY, SUPERVISOR_CONFIG_DIGEST_KEY
+from sage_cluster.coordination.witnesses import get_witnesses
 from sage_cluster.errors import ConfigError, NodeError, SageError, SshError
 from sage_cluster.head_manager import HeadManager
 from sage_cluster.head_move import HeadMove
@@ -39,6 +40,7 @@ from sage_cluster.worker_manager import WorkerManager
 
 if TYPE_CHECKING:
     from sage_cluster.deployment_manager import DeploymentManager
+    from sage_cluster.environment.deployed_code import DeployedCode
     from sage_cluster.environment_rollout import EnvironmentRollout
     from sage_cluster.supervision.service import HeadService
 
@@ -246,8 +248,8 @@ class ClusterManager:
                 self._coordinator.check_head_not_moved()
                 return self._start(may_upgrade_environment=False)
             if is_new_move := not head_move.is_recorded_in_shared_state:
-                if install_failures := self._install_managed_environment([head_move.new_head]):
-                    return [OperationResult("install", install_failures)]
+                if not (preparation := self._prepare_new_head(head_move.new_head, check=check)).success:
+                    return [preparation]
                 head_move.record_in_shared_state(check=check)
             stop_results = []
             if is_new_move or head_move.is_state_transfer_pending():
@@ -326,7 +328,7 @@ class ClusterManager:
         ``action`` is "add" or "remove". Any other action raises ValueError. ``address`` is "host:port", or a
         comma-separated list of such addresses. The workers are handled in parallel, and each has its own result.
 
-        The configured project is deployed to a new worker before it starts. A worker is drained before it is removed.
+        The cluster's project is deployed to a new worker before it starts. A worker is drained before it is removed.
         The configuration is updated only after the worker has joined or left.
         """
         handler_by_action: dict[str, Callable[[str], OperationResult]] = {
@@ -406,12 +408,16 @@ class ClusterManager:
         return self.operations.run(operation, operation_body, wait=wait)
 
     def _add_workers(self, address: str) -> OperationResult:
-        if not self._shared_config.load().deploy.content:
+        try:
+            code = self._find_code_for(resolve_nodes_to_add(self._shared_config, address), "no worker was added")
+        except NodeError as error:
+            return OperationResult("add workers", error=str(error))
+        if not code.is_deployable:
             return self._add_workers_without_deploy(address)
         workers = parse_workers(address)
 
         def deploy_and_add() -> list[NodeResult | OperationResult]:
-            deploy_result = self.deployment.deploy_to(workers)
+            deploy_result = self.deployment.deploy_to(workers, project=code.project)
             deployed_addresses = [
                 worker_address
                 for worker_address, node_result in zip(address.split(","), deploy_result.nodes, strict=False)
@@ -422,6 +428,36 @@ class ClusterManager:
             return [*deploy_result.failed, self.workers.add_worker(",".join(deployed_addresses))]
 
         return run_and_collect_results("add workers", deploy_and_add)
+
+    def _find_code_for(self, new_nodes: Sequence[RayNode], consequence: str) -> DeployedCode:
+        """Return the code that new nodes need. Raises NodeError if one lacks it and it cannot be built here."""
+        from sage_cluster.environment.deployed_code import DeployedCode  # noqa: PLC0415 - loads deployment code
+        from sage_cluster.environment.node import NodeEnvironment  # noqa: PLC0415
+
+        config, responding_names = self._shared_config.load(), self._coordinator.responding_witness_names
+        members = [node for node in get_witnesses(config) if node.name in responding_names]
+        code = DeployedCode.query(self._context, members, config.environment_name)
+        for node in new_nodes:
+            with suppress(SshError):  # the next step reports it in the node's own result
+                code.check_can_reach(
+                    NodeEnvironment(self._context, node, config.environment_name), node.name, consequence
+                )
+        return code
+
+    def _prepare_new_head(self, new_head: RayNode, *, check: bool) -> OperationResult:
+        """Give the future head the cluster's Python, Ray and code. Without ``check``, missing code is accepted."""
+        from sage_cluster.environment.node import NodeEnvironment  # noqa: PLC0415 - loads deployment code
+
+        if install_failures := self._install_managed_environment([new_head]):
+            return OperationResult("install", install_failures)
+        code = self._find_code_for([new_head] * check, "the head was not moved, and --no-check would go on without it")
+        if not (code.release and code.is_deployable) or code.is_source_missing:
+            return OperationResult("install")
+        environment = NodeEnvironment(self._context, new_head, self._shared_config.load().environment_name)
+        if environment.query_release() == code.release:
+            return OperationResult("install")
+        result = self.deployment._deploy(lambda: [new_head], code.project, False, 0.0)  # noqa: SLF001 - not a worker
+        return result if check else OperationResult("install")
 
     def _add_workers_without_deploy(self, address: str) -> OperationResult:
         install_failure_by_node = {

@@ -138,10 +138,12 @@ class DeploymentManager:
         return self.deploy_to([make_worker(host, port)], wait=wait).success
 
     @accept_deprecated_positional("wait")
-    def deploy_to(self, workers: Sequence[Worker], *, wait: float = 0.0) -> OperationResult:
+    def deploy_to(
+        self, workers: Sequence[Worker], *, wait: float = 0.0, project: str | Path | None = None
+    ) -> OperationResult:
         """Deploy to the given workers in parallel. They need not be in the configuration."""
         validate_operation_options(wait=wait)
-        return self._deploy(lambda: resolve_worker_nodes(self._context.config.load(), workers), None, False, wait)
+        return self._deploy(lambda: resolve_worker_nodes(self._context.config.load(), workers), project, False, wait)
 
     @accept_deprecated_positional("wait")
     def deploy_to_all_workers(self, *, wait: float = 0.0) -> tuple[int, int]:
@@ -226,11 +228,6 @@ class DeploymentManager:
         config = self._context.config.load()
         self._context.report(CONTROLLER_PROGRESS_LABEL, "packaging")
         built_project = self._build_project(project)
-        self._context.journal.record(
-            "package",
-            wheel=built_project.wheel.path.name if built_project.wheel else "",
-            left_out=[item.path for item in built_project.omitted_paths],
-        )
         head = get_head_node(config)
         nodes_to_connect = {node.name: node for node in (head, *nodes)}
         timeout = config.deploy.timeout
@@ -250,6 +247,16 @@ class DeploymentManager:
             package_or_error_by_platform = {
                 platform: self._try_build_package(built_project, platform) for platform in platforms
             }
+            source = project or config.deploy.project
+            packages = [] if dry_run else package_or_error_by_platform.values()
+            self._context.journal.record(
+                "package",
+                wheel=built_project.wheel.path.name if built_project.wheel else "",
+                left_out=[item.path for item in built_project.omitted_paths],
+                project=str(Path(source).absolute()) if source else "",
+                configured=config.deploy.project or "",
+                releases=[package.name for package in packages if isinstance(package, Package)],
+            )
             config_data = self._context.config.load_as_dict()
 
             def deploy_to_node(node: RayNode) -> Mapping[str, object]:

@@ -16,6 +16,7 @@ from sage_cluster.config.environment import (
 )
 from sage_cluster.context import ClusterContext
 from sage_cluster.deployment_manager import DeploymentManager
+from sage_cluster.environment.deployed_code import DeployedCode
 from sage_cluster.environment.installer import Installer
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.errors import DeploymentError, NodeError
@@ -90,8 +91,13 @@ class EnvironmentRollout:
         coordinator.is_operation_refused = True  # stays set if any step below raises
         if may_change_versions:
             self._choose_target_environment()
-        if self._is_changing_environment and self._should_check:
-            self._check_switch_keeps_project()
+        code = self._query_deployed_code([self._head]) if self._is_changing_environment else None
+        if code and self._should_check:
+            code.check_can_reach(
+                NodeEnvironment(self._context, self._head, self.target_environment),
+                self._head.name,
+                "nothing was changed, and 'restart --no-check' would go on without it",
+            )
         install_results = self.installer.install(self.target_environment, self._nodes)
         self._record_failures_or_abort(install_results)
         node_names_to_deploy = [
@@ -99,9 +105,13 @@ class EnvironmentRollout:
             for result in install_results
             if result.success and (self._is_changing_environment or not result.details["has_release"])
         ]
-        if node_names_to_deploy and self._context.config.load().deploy.content:
+        names_with_code = {result.name for result in install_results if result.details.get("has_release")}
+        nodes_with_code = [node for node in self._nodes if node.name in names_with_code]
+        if node_names_to_deploy and (code := code or self._query_deployed_code(nodes_with_code)).is_deployable:
             with self._context.config.use_environment(self.target_environment):
-                deploy_result = DeploymentManager(context=self._context).deploy(names=node_names_to_deploy)
+                deploy_result = DeploymentManager(context=self._context).deploy(
+                    names=node_names_to_deploy, project=code.project
+                )
             if deploy_result.error:
                 raise DeploymentError(deploy_result.error)
             self._record_failures_or_abort(deploy_result.nodes)
@@ -160,23 +170,8 @@ class EnvironmentRollout:
             if self._is_restart or not self._was_head_running:
                 self.target_environment = self.installer.resolve_requested_environment(save_lockfile=save_lockfile)
 
-    def _check_switch_keeps_project(self) -> None:
-        if self._context.config.load().deploy.content:
-            return
-        old_environment, new_environment = (
-            NodeEnvironment(self._context, self._head, name)
-            for name in (self._initial_selection.current, self.target_environment)
-        )
-        if (
-            old_environment.query_installation_state().has_deployed_release
-            and not new_environment.query_installation_state().has_deployed_release
-        ):
-            raise NodeError(
-                f"the deployed code would be missing with {describe_environment(self.target_environment)}; "
-                "nothing was changed",
-                where=self._head.name,
-                fix="name it in deploy.project or deploy.requirements, or go without it: restart --no-check",
-            )
+    def _query_deployed_code(self, nodes: Sequence[RayNode]) -> DeployedCode:
+        return DeployedCode.query(self._context, nodes, self._initial_selection.current)
 
     def _record_failures_or_abort(self, results: Sequence[NodeResult]) -> None:
         self._failures_by_node |= {result.name: result for result in results if not result.success}

@@ -21,7 +21,7 @@ from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.job_retries import record_and_retry_failed_jobs
 from sage_cluster.on_node.protocol import ApplyWorkSpec, FailedJob, JobRetrySpec, PackageUploadSpec
-from sage_cluster.on_node.work import FALLBACK_WORK_ENV_KEY, WORK_CONFIG_FILE_NAME, apply_work
+from sage_cluster.on_node.work import FALLBACK_WORK_ENV_KEY, MAX_PROBATION_FACTOR, WORK_CONFIG_FILE_NAME, apply_work
 from sage_cluster.on_node.work_packages import CHUNK_ENV_KEY, store_package_chunk
 
 if TYPE_CHECKING:
@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 START_WORK_LABEL = "start work"
+UPGRADE_PROBATION_SECONDS = 20.0
+"""How long a job must run on a new Python or Ray before the upgrade is kept."""
 UPLOAD_CHUNK_BYTES = 8 * 1024**2
 FAILURE_ADVICE_BY_WORKLOAD_KIND = {
     "application": "see 'sage-cluster dashboard'; its code needs a working_dir, or 'sage-cluster deploy'",
@@ -194,17 +196,20 @@ class WorkManager:
             WORK_CONFIG_FILE_NAME: _serialise_without_retry_limits(workloads),
             FALLBACK_WORK_ENV_KEY: _serialise_without_retry_limits(self._get_recorded_workloads()),
         }
+        selection = self._context.config.compare().environment_selection
+        is_upgrade = selection is not None and not selection.is_proven and selection.previous is not None
+        probation_seconds = min(UPGRADE_PROBATION_SECONDS, timeout) if is_upgrade and not is_restore else 0.0
         spec: ApplyWorkSpec = {
             **head.spec,
             "env": workloads_json_by_env_key,
             "timeout": timeout,
             "restores": is_restore,
+            "probation": probation_seconds,
         }
         self._coordinator.check_lease_held()
         timed_phase_count = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
-        response = self._nodes.call(
-            head, apply_work, spec, timed_phase_count * timeout + 2 * config.cluster.answer_timeout
-        )
+        wait_seconds = timed_phase_count * timeout + MAX_PROBATION_FACTOR * probation_seconds
+        response = self._nodes.call(head, apply_work, spec, wait_seconds + 2 * config.cluster.answer_timeout)
         return [WorkStatus(**row) for row in response["work"]]
 
 

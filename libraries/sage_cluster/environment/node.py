@@ -72,6 +72,11 @@ class NodeEnvironment:
             platform, "installed" in node_info, "deployed" in node_info, received_files, free_bytes
         )
 
+    def query_release(self) -> str:
+        """Return the name of the package that is deployed in this environment, or "" if there is none."""
+        link_target = self._run_script_function("release", is_query=True).get("current", "")
+        return Path(link_target).name.partition("-")[2]  # without the number, which differs between nodes
+
     def install(self, digest_by_path: Mapping[Path, str], state: InstallationState) -> None:
         """Send the missing packages to the node, install them, and check that Ray can be imported.
 

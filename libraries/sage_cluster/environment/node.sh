@@ -26,6 +26,11 @@ inspect() {
     answer free "$(stat -f -c '%a %S' "$existing_dir")"
 }
 
+release() {
+    [ -n "$name" ] || prefix=$home
+    answer current "$(readlink "$prefix/deploy/current" || true)"
+}
+
 # Reads COUNT files, each after a line with its size, digest and name.
 receive() {
     mkdir -p "$packages"

@@ -257,10 +257,12 @@ class ApplyWorkSpec(SpecWithTimeout):
 
     In this request, ``env`` holds their configuration instead of environment variables.
 
-    If ``restores`` is true and the head has a saved configuration, the head runs the saved one instead.
+    If ``restores`` is true and the head has a saved configuration, the head runs the saved one instead. A running job
+    counts as started only once it has used Ray for ``probation`` seconds.
     """
 
     restores: bool
+    probation: NotRequired[float]
 
 
 class PackageUploadSpec(NodeSpec):

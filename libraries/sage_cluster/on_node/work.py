@@ -35,7 +35,7 @@ from sage_cluster.on_node.waiting import wait_until
 from sage_cluster.on_node.work_packages import publish_packages, remove_unused_packages, replace_paths_with_uploads
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from typing import Any
 
     from sage_cluster.on_node.protocol import ApplyWorkSpec, NodeSpec, WorkStatusResponse, WorkStatusRow
@@ -50,6 +50,8 @@ PREVIOUS_WORK_KEPT_MESSAGE = "the work that was accepted before stays in effect"
 ACTIVE_JOB_STATES = ("PENDING", "RUNNING")
 UNSETTLED_WORK_STATES = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
 STATUS_POLL_SECONDS = 0.25
+MAX_PROBATION_FACTOR = 3
+"""The longest wait for running jobs to fail, as a multiple of the request's ``probation``."""
 
 
 def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
@@ -101,6 +103,9 @@ def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
             is_previous_work_running=is_previous_work_running,
         )
     status_rows = _wait_for_jobs_and_apps(spec, ray_api, declared_work, submission_ids)
+    if (probation_seconds := spec.get("probation")) and submission_ids:
+        _watch_running_jobs(ray_api, submission_ids, probation_seconds)
+        status_rows = _build_status_rows(spec, ray_api, declared_work, submission_ids)
     failed_row = (
         _find_failed_job_or_app(ray_api, status_rows, submission_ids, declared_work, last_good_work)
         if last_good_work and any(last_good_work.values())
@@ -209,6 +214,27 @@ def _wait_for_jobs_and_apps(
         is_settled,
         interval=STATUS_POLL_SECONDS,
     )
+
+
+def _watch_running_jobs(ray_api: RayRestClient, submission_ids: list[str], seconds: float) -> None:
+    """Wait until a job has failed, or each has ended or has run for ``seconds`` after its ``ray.init()``.
+
+    Ray calls a job RUNNING as soon as its shell starts. Some jobs never call ``ray.init()``, so the wait is limited.
+    """
+
+    def wait_for_each_run(is_ready: Callable[[dict[str, Any]], object], timeout: float) -> None:
+        wait_until(
+            lambda: list(ray_api.fetch_latest_job_runs(submission_ids).values()),
+            time.monotonic() + timeout,
+            lambda runs: (
+                any(run["status"] == "FAILED" for run in runs)
+                or all(run["status"] not in ACTIVE_JOB_STATES or is_ready(run) for run in runs)
+            ),
+            interval=STATUS_POLL_SECONDS,
+        )
+
+    wait_for_each_run(lambda run: run.get("job_id"), (MAX_PROBATION_FACTOR - 1) * seconds)
+    wait_for_each_run(lambda _: False, seconds)
 
 
 def _find_failed_job_or_app(

@@ -45,6 +45,10 @@ class Head(BaseHTTPRequestHandler):
         else:
             content = next((job for job in ray.jobs if self.path == work.JOBS_API_PATH + job["submission_id"]), None)
             status = status if content else 404
+            if content and "later" in content["entrypoint"]:  # it calls ray.init() and fails, a few polls apart
+                content["polls"] = content.get("polls", 0) + 1
+                content["job_id"] = "01" if content["polls"] > 2 else None
+                content["status"] = "FAILED" if content["polls"] > 4 else "RUNNING"
         self.send_response(status)
         self.end_headers()
         self.wfile.write(json.dumps(content).encode())
@@ -70,13 +74,15 @@ def ray(tmp_path, monkeypatch):
         )
         spec = {**get_head_node(ConfigManager(tmp_path / "config.yaml").load()).spec, "temp_dir": str(tmp_path)}
 
-        def apply(*, serve=None, restores=False, **commands):
+        def apply(*, serve=None, restores=False, probation=0, **commands):
             jobs = {name: {"entrypoint": command, "runtime_env": {}} for name, command in commands.items()}
             env = {
                 work.WORK_CONFIG_FILE_NAME: json.dumps({"serve": serve, "jobs": jobs}),
                 work.FALLBACK_WORK_ENV_KEY: "null",
             }
-            rows = work.apply_work({**spec, "env": env, "timeout": 5, "restores": restores})["work"]
+            rows = work.apply_work({**spec, "env": env, "timeout": 5, "restores": restores, "probation": probation})[
+                "work"
+            ]
             return {row["name"]: row["state"] for row in rows}
 
         server.apply, server.spec = apply, spec
@@ -93,6 +99,14 @@ def test_what_runs_as_declared_is_left_alone(ray):
     for _ in range(2):
         assert ray.apply(serve=SERVE, ingest="sleep 9") == {"shop": "RUNNING", "ingest": "RUNNING"}
     assert states(ray) == ["RUNNING"]
+
+
+@pytest.mark.parametrize(
+    ("command", "probation", "state"),
+    [("dies later", 0, "RUNNING"), ("dies later", 30, "FAILED"), ("a", 0.01, "RUNNING")],
+)
+def test_a_job_on_probation_is_watched_beyond_its_start(ray, command, probation, state):
+    assert ray.apply(ingest=command, probation=probation) == {"ingest": state}
 
 
 def test_a_changed_job_is_stopped_before_its_successor_starts(ray):
