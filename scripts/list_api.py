@@ -12,12 +12,15 @@ import inspect
 import re
 import sys
 import textwrap
+import tomllib
 from collections.abc import Iterator
 from enum import Enum
 from functools import cache
 from itertools import pairwise
+from pathlib import Path
 
-PUBLIC_PACKAGES = ("sage_cluster", "sage_lab", "sage_lab.faults")
+NAMES_BY_PACKAGE = tomllib.loads(Path(__file__).with_name("public_names.toml").read_text(encoding="utf-8"))["api"]
+PUBLIC_PACKAGES = tuple(NAMES_BY_PACKAGE)
 PAGE_INTRODUCTION = """\
 # Python API
 
@@ -124,7 +127,7 @@ def render_page() -> str:
     parts = [PAGE_INTRODUCTION]
     for package in map(importlib.import_module, PUBLIC_PACKAGES):
         parts += [f"## {package.__name__}", _to_markdown(package.__doc__)]
-        for name in sorted(package.__all__, key=lambda name: (name.endswith("Error"), name)):
+        for name in sorted(NAMES_BY_PACKAGE[package.__name__], key=lambda name: (name.endswith("Error"), name)):
             parts += _format_api_entry(name, getattr(package, name))
     return "\n\n".join(filter(None, parts)) + "\n"
 

@@ -3,7 +3,8 @@
 It covers help, `--json`, errors, exit statuses, shell completion, tables and versions.
 """
 
-from sage_cli.command import DISTRIBUTION, VERSION, CommandLine, json_option, print_json, wants_json
+from sage_cli.command import DISTRIBUTION, CommandLine, json_option, print_json, wants_json
+from sage_cli.formats import VERSION
 from sage_cli.table import print_table
 from sage_cli.verbosity import log_options, quiet_option, wants_quiet
 

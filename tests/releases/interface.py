@@ -19,14 +19,14 @@ from pathlib import Path
 import click
 from robot.libdocpkg import LibraryDocumentation
 
-PACKAGES = ("sage_cluster", "sage_lab", "sage_lab.faults")
+PUBLIC_NAMES = tomllib.loads((Path(__file__).parents[2] / "scripts/public_names.toml").read_text())
 NO_CALL = "-"
 """In place of the parameters of what is not called. Those are written ``a b= *rest c d= **more``."""
 
 
 def describe(root: Path, also=()) -> dict[str, str]:
     """Each public thing by a name that says what it is, with its parameters; ``also`` are names to look for."""
-    paths = {f"{package}:{name}" for package in PACKAGES for name in importlib.import_module(package).__all__}
+    paths = {f"{package}:{name}" for package, names in PUBLIC_NAMES["api"].items() for name in names}
     paths |= {name.split()[1].partition("/")[0] for name in also if name.startswith("python ")}
     project = tomllib.loads((root / "pyproject.toml").read_text())["project"]
     found = {}

@@ -50,6 +50,16 @@ def test_the_first_two_releases_are_recorded():
     assert {"66722af", "92c9b62", "91d74fc", "8cfc6ed"} <= set(RELEASES)
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_modules_offer_exactly_the_listed_names():
+    listed = {module: names for section in interface.PUBLIC_NAMES.values() for module, names in section.items()}
+    files = [path for path in (ROOT / "libraries").rglob("*.py") if "__all__" in path.read_text()]
+    modules = [".".join(path.relative_to(ROOT / "libraries").with_suffix("").parts) for path in files]
+    modules = {name: import_module(name) for name in (name.removesuffix(".__init__") for name in modules)}
+    assert {name: sorted(module.__all__) for name, module in modules.items()} == listed
+    assert all(hasattr(modules[module], name) for module, names in listed.items() for name in names)
+
+
 @pytest.mark.slow
 @each_release
 def test_its_interface_is_still_there(release):
