@@ -6,7 +6,7 @@ events:
   interrupted: The previous operation's process died while it held the lock.
   retry: Ray failed to start, and gets a second attempt.
   away, back: A rolling restart is stopping a worker, or has started it again.
-  package: A deployment packaged its project.
+  package: A deployment packaged its project. New nodes and environments get a release from the `project` named here.
   environment rolled back: An [upgrade](environments.md#upgrade-and-roll-back) failed and is being undone.
   former head stopped: The old head was stopped after `head move`.
   remote command: A call of `execute_remote_command` failed.

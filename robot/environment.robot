@@ -55,6 +55,15 @@ Service Still Responds After Both Failed And Successful Upgrades
     And Python And Ray Versions Should Be    3.13    2.61    @{NODES}
     And Example Service Should Respond
 
+Upgrade Is Undone If A Job Fails Soon After Its Start
+    Given Configure    work.jobs.ingest
+    ...    python -c "import ray, time; ray.init(); assert ray.__version__ < '2.56', 'too new'; time.sleep(9999)"
+    And Start The Cluster With The Given Python And Ray Versions    3.10    2.55
+    When Configure Python And Ray Versions    3.13    2.61
+    And Restart The Cluster
+    Then The Operation Should Fail    too new    runs again with Python 3.10
+    And Command Should Exit With    0    status    RUNNING
+
 Interrupted Upgrade Leaves The Cluster Running And Can Be Retried
     Given Start The Cluster With The Given Python And Ray Versions    3.10    2.55
     ${raylet}=    Get Raylet Identity    worker-2

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import os
+import shlex
 import subprocess
 import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import cache
 from pathlib import Path
 from typing import TypeVar
 
-from sage_cluster.deployment import tools
+from sage_cluster.deployment.tools import FETCH_PREFIX_VARIABLE
 from sage_lab.machine.namespaces import call_on_host
+from sage_lab.machine.relay import Relay
 from sage_results.recording.verdict import InfraError
 
 Result = TypeVar("Result")
@@ -20,22 +24,27 @@ _host_network_executor = ThreadPoolExecutor(max_workers=1)
 
 
 def start_host_namespace_thread() -> None:
-    """Start a helper thread that stays in the host's network namespace, so that it can download packages later.
+    """Start helper threads that stay in the host's network namespace, so that packages can be downloaded later.
 
     Call this before entering a lab's network namespace. A thread started later would inherit the lab's namespace, and
     would need root privileges to leave it.
     """
     _host_network_executor.submit(int).result()
-    tools.run_subprocess = lambda argv, **options: run_in_host_network_namespace(
-        lambda: subprocess.run(argv, check=False, **options)
-    )
+    os.environ[FETCH_PREFIX_VARIABLE] = _start_relay(os.getpid())
+
+
+@cache
+def _start_relay(_pid: int) -> str:
+    """Start one relay for each process, as a fork has no threads. Return the command that uses it."""
+    relay = Relay()
+    relay.serve_in_thread(call_on_host)
+    return shlex.join(relay.command)
 
 
 def run_in_host_network_namespace(function: Callable[[], Result]) -> Result:
     """Call ``function`` in the host's network namespace, where the package index is reachable.
 
-    All calls run on a single thread, so a nested call would deadlock. In particular, ``function`` must not use the
-    packaging tools of `sage_cluster`, because they call `run_in_host_network_namespace` to start their subprocesses.
+    All calls run on a single thread, so a nested call would deadlock.
     """
     return _host_network_executor.submit(call_on_host, function).result()
 

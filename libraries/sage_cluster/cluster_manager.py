@@ -456,7 +456,9 @@ class ClusterManager:
         environment = NodeEnvironment(self._context, new_head, self._shared_config.load().environment_name)
         if environment.query_release() == code.release:
             return OperationResult("install")
-        result = self.deployment._deploy(lambda: [new_head], code.project, False, 0.0)  # noqa: SLF001 - not a worker
+        result = self.deployment._deploy(
+            lambda: [new_head], code.project, False, 0.0
+        )  # `deploy_to` would use a worker's settings
         return result if check else OperationResult("install")
 
     def _add_workers_without_deploy(self, address: str) -> OperationResult:

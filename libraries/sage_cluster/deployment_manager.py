@@ -371,7 +371,8 @@ class DeploymentManager:
             return tree
 
         wheels_dir = Path(settings.wheels).absolute() if settings.wheels else None
-        return WheelCache(Path(settings.cache), wheels_dir, settings.replaceable, read_tree)
+        report = partial(self._context.report, CONTROLLER_PROGRESS_LABEL)
+        return WheelCache(Path(settings.cache), wheels_dir, settings.replaceable, read_tree, report)
 
     def _select_nodes(self, names: Sequence[str] | None) -> list[RayNode]:
         config = self._context.config.load()

@@ -14,6 +14,7 @@ from uuid import uuid4
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.coordination import witnesses
 from sage_cluster.deployment.session import NodeDeployer
+from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.errors import ConnectTimeoutError, NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import parse_answer
@@ -54,6 +55,7 @@ class SimulatedCluster:
             (SupervisorProcess, "await_running", lambda *_: None),
             (HeadService, "_deploy_supervisor", lambda *_: self._install("program")),
             (HeadService, "_check_head_reaches_nodes", lambda *_: self._install("checked")),
+            (NodeEnvironment, "query_release", lambda environment: self._query_release(environment._node)),
             (NodeDeployer, "open_session", self._begin),
             (NodeDeployer, "deploy", self._deploy),
             (NodeDeployer, "rollback", self._rollback),
@@ -125,6 +127,16 @@ class SimulatedCluster:
         with self._state(part) as state:
             state["service"][part] = True
 
+    def _query_release(self, node):
+        with self._state("release"):
+            if node.name in self.away:
+                raise self.away[node.name]("it is away", where=node.name)
+            store = self._store(node)
+            if not (release := store.get_current_release()):
+                return ""
+            (manifest,) = self.directory.glob(f"releases/{node.name}/*/releases/{release}/{MANIFEST_FILE_NAME}")
+            return json.loads(manifest.read_text())["name"]
+
     def _store(self, node):
         return ReleaseStore(str(self.directory / "releases" / node.name))
 
@@ -143,7 +155,7 @@ class SimulatedCluster:
             store, name = self._store(node), package.imports[0]
             if not store.get_current_release().endswith(name):
                 (release := store.get_next_release_path(name)).mkdir(parents=True)
-                (release / MANIFEST_FILE_NAME).write_text("{}")
+                (release / MANIFEST_FILE_NAME).write_text(json.dumps({"name": package.name}))
                 store.set_current_release(release.name)
         return {}
 

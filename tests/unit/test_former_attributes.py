@@ -15,7 +15,7 @@ from tests.support.robot_runs import run_robot_forked
 
 
 class Farm(Provider):
-    machines = build = controller_address = None
+    machines = build = get_build_settings = controller_address = None
 
     def get_start_command(self):
         return "farm up"

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from sage_cluster.errors import DeploymentError
@@ -16,10 +19,10 @@ MAX_ERROR_OUTPUT_LINES = 15
 PIP_COMMAND = (sys.executable, "-P", "-m", "pip", "--no-input", "--disable-pip-version-check")
 UV_COMMAND = (sys.executable, "-P", "-m", "uv", "--color=never", "--no-python-downloads", "--system-certs")
 run_subprocess: Callable[..., subprocess.CompletedProcess[str]] = subprocess.run
-"""The function used to run external tools.
-
-Test labs replace it, because package indexes cannot be reached from inside a lab's network.
-"""
+FETCH_PREFIX_VARIABLE = "SAGE_FETCH_PREFIX"
+"""The environment variable with a command that is put before each tool, to run it where it reaches the indexes."""
+LAB_ADVICE = "a lab reaches no package index; if one is needed, run: sage-lab exec --with-index -- sage-cluster ..."
+PROGRESS_INTERVAL_SECONDS = 2.0
 
 
 def run_tool(
@@ -34,9 +37,12 @@ def run_tool(
     Raises DeploymentError if the program fails. The error includes the last lines of output.
     """
     environ = {"GIT_TERMINAL_PROMPT": "0", **os.environ, "UV_NO_WRAP": "1", **extra_environ}
+    prefix = os.environ.get(FETCH_PREFIX_VARIABLE, "")
+    if os.environ.get("SAGE_LAB") and os.environ.get("SAGE_CONFIG") and not prefix:  # as `sage-lab exec` sets them
+        error_advice = f"{error_advice}; {LAB_ADVICE}"
     try:
         result = run_subprocess(
-            argv,
+            [*shlex.split(prefix), *argv],
             env={name: value for name, value in environ.items() if value is not None},
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -49,11 +55,38 @@ def run_tool(
         raise DeploymentError(
             f"could not {task_description} within {TOOL_TIMEOUT_SECONDS:g} s", fix="try again later"
         ) from error
+    except (OSError, ValueError) as error:
+        fix = f"correct or unset {FETCH_PREFIX_VARIABLE}" if prefix else error_advice
+        raise DeploymentError(f"could not {task_description}: {error}", where="controller", fix=fix) from error
     if result.returncode:
         lines = (result.stdout + result.stderr).strip().splitlines()[-MAX_ERROR_OUTPUT_LINES:]
         output = re.sub(r"://[^/\s]*@", "://", "\n".join(lines))
         raise DeploymentError(f"could not {task_description}:\n{output}", where="controller", fix=error_advice)
     return result
+
+
+@contextmanager
+def report_download(report: Callable[[str], None], activity: str, directory: Path) -> Iterator[None]:
+    """Report an activity, and then regularly how much has arrived below ``directory``, until the block ends."""
+    has_ended = threading.Event()
+    size_by_name: dict[str, int] = {}
+
+    def report_sizes() -> None:
+        while not has_ended.wait(PROGRESS_INTERVAL_SECONDS):
+            for parent, _, names in os.walk(directory):
+                for name in names:  # by name, because pip copies what it has fetched
+                    with suppress(OSError):
+                        size_by_name[name] = max(size_by_name.get(name, 0), Path(parent, name).stat().st_size)
+            report(f"{activity}: {sum(size_by_name.values()) >> 20} MiB so far")
+
+    report(activity)
+    thread = threading.Thread(target=report_sizes, name="download progress")
+    thread.start()
+    try:
+        yield
+    finally:
+        has_ended.set()
+        thread.join()
 
 
 def write_lines(path: Path, lines: Iterable[str]) -> str:

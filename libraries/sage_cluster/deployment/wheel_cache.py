@@ -24,7 +24,7 @@ from sage_cluster.deployment.platform import NodePlatform, normalize_package_nam
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.resolver import DEPENDENCY_ERROR_ADVICE
 from sage_cluster.deployment.source_tree import SourceTree, read_source_tree
-from sage_cluster.deployment.tools import PIP_COMMAND, run_tool, write_lines
+from sage_cluster.deployment.tools import PIP_COMMAND, report_download, run_tool, write_lines
 from sage_cluster.deployment.wheel import Wheel
 from sage_cluster.errors import DeploymentError
 
@@ -38,7 +38,7 @@ class WheelCache:
 
     ``local_wheels_dir`` is an optional local directory for pip to use instead of a package index.
     ``replaceable_packages`` lists packages that are downloaded even if a node already has a version of them.
-    ``read_tree`` selects the files of a dependency that is a local directory.
+    ``read_tree`` selects the files of a dependency that is a local directory. ``report`` receives progress.
     """
 
     def __init__(
@@ -47,7 +47,9 @@ class WheelCache:
         local_wheels_dir: Path | None = None,
         replaceable_packages: Sequence[str] = (),
         read_tree: Callable[[Path], SourceTree] = read_source_tree,
+        report: Callable[[str], None] = lambda _: None,
     ) -> None:
+        self._report = report
         self._replaceable_packages = set(map(normalize_package_name, replaceable_packages)) - {"ray"}
         self._directory, self._read_tree = directory.absolute(), read_tree
         self._local_wheels_dir = local_wheels_dir
@@ -126,13 +128,19 @@ class WheelCache:
     ) -> None:
         """Download the wheel of each requirement line into ``directory``. Raises DeploymentError."""
         argv = [*PIP_COMMAND, "download", "--no-deps", "--dest", str(directory), *platform.build_pip_options(), "-r"]
-        with tempfile.TemporaryDirectory(prefix="sage-fetch-") as temp_dir:
+        if not lines:
+            return
+        directory.mkdir(parents=True, exist_ok=True)
+        with (
+            tempfile.TemporaryDirectory(prefix=".fetch-", dir=directory) as temp_dir,
+            report_download(self._report, f"fetching {len(lines)} wheels", directory),
+        ):
             for has_hash in (True, False):  # pip wants a hash in every line of a file, or in none
                 if group := [line for line in lines if ("--hash" in line) == has_hash]:
                     environ = (settings or self.index_settings).build_pip_environ() | {"PIP_CONSTRAINT": os.devnull}
                     task = f"fetch {', '.join(line.split()[0] for line in group)}"
                     file = write_lines(Path(temp_dir, "pins.txt"), group)
-                    run_tool([*argv, file], environ, task, DEPENDENCY_ERROR_ADVICE)
+                    run_tool([*argv, file], environ | {"TMPDIR": temp_dir}, task, DEPENDENCY_ERROR_ADVICE)
 
     def _fetch_files(
         self, packages: Iterable[LockedPackage], platform: NodePlatform, requirements: Requirements, directory: Path

@@ -17,7 +17,7 @@ from sage_cluster.config.schema import DeployConfig
 from sage_cluster.deployment.indexes import add_known_login
 from sage_cluster.deployment.requirements import Requirements, get_ray_serve_constraints
 from sage_cluster.deployment.resolver import Resolver
-from sage_cluster.deployment.tools import run_tool
+from sage_cluster.deployment.tools import report_download, run_tool
 from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.environment.lock import CONDA_SUBDIR_BY_ARCH, EnvironmentLockfile, Platform
 from sage_cluster.errors import DeploymentError
@@ -37,7 +37,7 @@ class PackageCache:
         self._cache_dir, self._channel, self._report = Path(settings.cache).absolute(), settings.conda_channel, report
         self._packages_dir = self._cache_dir / "packages"
         self._offline_dir = Path(settings.wheels).absolute() if settings.wheels else None
-        self._wheel_cache = WheelCache(self._cache_dir, self._offline_dir)
+        self._wheel_cache = WheelCache(self._cache_dir, self._offline_dir, report=report)
 
     def resolve_lockfile(self, requested_python: str, requested_ray: str, platform: Platform) -> EnvironmentLockfile:
         """Return a lock file that pins all packages for the given Python and Ray versions. The result is cached."""
@@ -69,16 +69,24 @@ class PackageCache:
         task_description = f"find Ray {requested_ray} for Python {python_version}"
         lock = Resolver(node_platform, settings, task_description, INSTALL_ERROR_ADVICE).resolve(requirements)
         logins = " ".join(settings.values.values())
+        cached_digest_by_name = {
+            package.file_name: digest
+            for package in lock.values()
+            if f"sha256:{(digest := compute_file_digest(self._packages_dir / package.file_name))}" in package.hashes
+        }
         pins = [
-            replace(package, url=add_known_login(package.url, logins)).requirement_line for package in lock.values()
+            replace(package, url=add_known_login(package.url, logins)).requirement_line
+            for package in lock.values()
+            if package.file_name not in cached_digest_by_name
         ]
         with self._make_temp_dir() as temp_dir:
-            self._report(f"fetching {len(pins)} wheels")
             self._wheel_cache.download(pins, node_platform, temp_dir)
-            digest_by_wheel_name = {
+            fetched_digest_by_name = {
                 path.name: compute_file_digest(path.replace(self._packages_dir / path.name))
-                for path in sorted(temp_dir.iterdir())
+                for path in list(temp_dir.iterdir())
             }
+            # Sorted, because the environment's name must not depend on what was cached.
+            digest_by_wheel_name = dict(sorted((cached_digest_by_name | fetched_digest_by_name).items()))
             ray_version = next(name.split("-")[1] for name in digest_by_wheel_name if name.startswith("ray-"))
             lockfile = EnvironmentLockfile(
                 python=python_version, ray=ray_version, conda=conda_packages, wheels=digest_by_wheel_name
@@ -118,15 +126,15 @@ class PackageCache:
     def _fetch_missing_files(
         self, lockfile: EnvironmentLockfile, platform: Platform, missing_digest_by_name: dict[str, str], temp_dir: Path
     ) -> None:
-        self._report(f"fetching {len(missing_digest_by_name)} packages")
         for name in missing_digest_by_name:
             if self._offline_dir and (self._offline_dir / name).is_file():
                 shutil.copyfile(self._offline_dir / name, temp_dir / name)
         names_to_download = {name for name in missing_digest_by_name if not (temp_dir / name).exists()}
         if conda_packages := [name for name in lockfile.conda if Path(name).name in names_to_download]:
-            _run_conda_helper(
-                f"fetch Python {lockfile.python}", "download", self._channel, conda_packages, str(temp_dir)
-            )
+            with report_download(self._report, f"fetching Python in {len(conda_packages)} packages", temp_dir):
+                _run_conda_helper(
+                    f"fetch Python {lockfile.python}", "download", self._channel, conda_packages, str(temp_dir)
+                )
         pins = [
             f"{'=='.join(name.split('-')[:2])} --hash=sha256:{missing_digest_by_name[name]}"
             for name in names_to_download & {*lockfile.wheels}

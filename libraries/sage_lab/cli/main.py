@@ -93,8 +93,9 @@ def ssh(name: str | None, node: str, command: tuple[str, ...]) -> None:
 
 @main.command("exec", context_settings=PASSTHROUGH_CONTEXT_SETTINGS)
 @name_option
+@click.option("--with-index", is_flag=True, help="Let sage-cluster fetch packages through this machine's network.")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
-def execute(name: str | None, command: tuple[str, ...]) -> None:
+def execute(name: str | None, with_index: bool, command: tuple[str, ...]) -> None:
     """Run a local command inside the lab's network, where node names resolve.
 
     Sets SAGE_CONFIG to the lab's cluster configuration and SAGE_LAB to its name, and puts this Python environment first
@@ -103,12 +104,22 @@ def execute(name: str | None, command: tuple[str, ...]) -> None:
     \b
     Examples:
       sage-lab exec -- sage-cluster start
+      sage-lab exec --with-index -- sage-cluster deploy
       sage-lab exec -- ssh-keyscan head
       sage-lab exec -- pytest tests/integration
     """
     from sage_lab.lab import Lab
 
     lab = Lab.attach(name)
+    if with_index:
+        import shlex
+
+        from sage_lab.machine.namespaces import call_on_host
+        from sage_lab.machine.relay import Relay
+
+        relay = Relay()
+        relay.serve_in_child(call_on_host)
+        os.environ["SAGE_FETCH_PREFIX"] = shlex.join(relay.command)
     lab.enter()
     os.environ["SAGE_LAB"] = lab.name
     os.environ["SAGE_CONFIG"] = str(lab.config_path)

@@ -190,7 +190,7 @@ class Provider(FormerProviderNames, ABC):
     def controller_address(self) -> str:
         """Return the IP address of this machine in the cluster network."""
 
-    def prepare(self, report: ProgressCallback) -> None:  # noqa: B027 - most providers have nothing to prepare
+    def prepare(self, report: ProgressCallback) -> None:
         """Build or download the prerequisites that all labs of this provider share.
 
         This runs as the calling user, before `acquire_privileges` makes the process root. Raises LabError on failure.

@@ -7,12 +7,17 @@ from types import SimpleNamespace
 import pytest
 
 from sage_cluster.config.schema import Config, DeployConfig
+from sage_cluster.deployment import tools
+from sage_cluster.deployment.lockfile import LockedPackage
+from sage_cluster.environment import packages
 from sage_cluster.environment.lock import EnvironmentLockfile, Platform
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache, compute_file_digest
 from sage_cluster.errors import CommandTimeoutError, DeploymentError, NodeError
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.environment import EnvironmentNotFoundError, environment_of
+from tests.support.waiting import wait_for
+from tests.support.wheels import make_wheel
 
 NAMES = [f"python3.12.1-ray2.{minor}.0-abcdef" for minor in range(55, 60)]
 
@@ -65,6 +70,55 @@ def test_a_package_with_another_digest_is_refused(tmp_path):
             lock, Platform("x86_64", 28)
         )
     assert not list((tmp_path / "cache/packages").iterdir())
+
+
+def test_another_environment_fetches_only_the_wheels_that_are_not_cached(tmp_path, monkeypatch):
+    wheels, fetched = [make_wheel(tmp_path, name=name) for name in ("ray", "dill")], []
+
+    def download(_, lines, __, directory):
+        fetched.append([line.split()[0] for line in lines])
+        for line in lines:
+            shutil.copy(line.split()[2].removeprefix("file://"), directory)
+
+    lock = {
+        path.name: LockedPackage(
+            path.name.split("-")[0], "1.0", path.as_uri(), (f"sha256:{compute_file_digest(path)}",)
+        )
+        for path in wheels
+    }
+    monkeypatch.setattr(packages, "_run_conda_helper", lambda *_: {"linux-64/python-3.12.1-0.conda": "0" * 64})
+    monkeypatch.setattr(packages.Resolver, "resolve", lambda *_: lock)
+    monkeypatch.setattr(packages.WheelCache, "download", download)
+    cache = PackageCache(DeployConfig(cache=f"{tmp_path}/cache"), print)
+    first = cache.resolve_lockfile("3.12", "2.61", Platform("x86_64", 28))
+    (tmp_path / "cache/packages" / wheels[1].name).write_text("damaged")
+    assert cache.resolve_lockfile("3.12.1", "2.61", Platform("x86_64", 28)).name == first.name
+    assert fetched == [["ray", "dill"], ["dill"]]
+
+
+def test_a_download_reports_how_much_has_arrived(tmp_path, monkeypatch):
+    monkeypatch.setattr(tools, "PROGRESS_INTERVAL_SECONDS", 0.01)
+    reports = []
+    with tools.report_download(reports.append, "fetching", tmp_path):
+        (tmp_path / "a.whl").write_bytes(bytes(2 << 20))
+        wait_for(lambda: reports[-1], "fetching: 2 MiB so far", 30)
+    assert reports[0] == "fetching"
+
+
+def test_a_tool_runs_after_the_prefix_and_a_lab_without_one_is_told(monkeypatch):
+    for name, value in {"SAGE_LAB": "a", "SAGE_CONFIG": "b", "SAGE_FETCH_PREFIX": "echo 'a  b'"}.items():
+        monkeypatch.setenv(name, value)
+    assert tools.run_tool(["false"], {}, "fetch", "").stdout == "a  b false\n"
+    monkeypatch.delenv("SAGE_FETCH_PREFIX")
+    with pytest.raises(DeploymentError, match="sage-lab exec --with-index"):
+        tools.run_tool(["false"], {}, "fetch", "")
+
+
+def test_the_deployed_release_is_named_without_its_number(tmp_path):
+    assert environment(tmp_path, "").query_release() == ""
+    (tmp_path / "my home/deploy").mkdir(parents=True)
+    (tmp_path / "my home/deploy/current").symlink_to("releases/0007-shop-1.0-abcd")
+    assert (environment(tmp_path, "").query_release(), environment(tmp_path).query_release()) == ("shop-1.0-abcd", "")
 
 
 @pytest.mark.parametrize("name", ["../a.conda", "noarch/../a.conda", "https://example.org/a.conda", "noarch/-a.conda"])

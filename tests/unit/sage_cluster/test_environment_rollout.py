@@ -5,12 +5,15 @@ from itertools import count
 
 import pytest
 
+from sage_cluster.deployment.session import NodeDeployer
+from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.environment.lock import EnvironmentLockfile
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache
 from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.errors import CannotError
 from tests.support import simulated_cluster
+from tests.support.wheels import make_wheel
 
 OWN = "head: {host: head}\nworkers_ssh_hosts: a, b\n"
 FILE = OWN + "cluster: {python_version: 3.10, ray_version: 2.55}\n"
@@ -22,6 +25,7 @@ class Nodes(simulated_cluster.SimulatedCluster):
     def __init__(self, directory, monkeypatch):
         super().__init__(directory, monkeypatch)
         self.installed, self.facts, self.started, self.failing = defaultdict(set), defaultdict(dict), {}, set()
+        self.releases = {}
         patches, start = count(), simulated_cluster._Node.start
 
         def lock(_, python, ray, __):
@@ -32,6 +36,7 @@ class Nodes(simulated_cluster.SimulatedCluster):
             node, name = environment._node.name, environment._name
             self.installed[node] |= {name} if function == "install" else set()
             facts = {"machine": "x86_64", "libc": "glibc 2.36", **self.facts[node], **self.facts[node, name]}
+            facts |= {"deployed": "yes"} if (node, name) in self.releases else {}
             return facts | ({"installed": facts["machine"]} if name in self.installed[node] else {})
 
         def start_in_environment(node, spec):
@@ -42,10 +47,23 @@ class Nodes(simulated_cluster.SimulatedCluster):
                 self.started[spec["name"]] = name
             return answer
 
+        def deploy(_, node, package, **__):
+            self.releases[node.name, node.spec.get("environment", "")] = package.name
+            return {}
+
+        monkeypatch.setattr(NodeDeployer, "deploy", deploy)
+        monkeypatch.setattr(
+            NodeEnvironment, "query_release", lambda one: self.releases.get((one._node.name, one._name), "")
+        )
+        monkeypatch.setattr(WheelCache, "fetch_dependencies", lambda *_: [])
         monkeypatch.setattr(PackageCache, "resolve_lockfile", lock)
         monkeypatch.setattr(PackageCache, "fetch_files", lambda *_: {})
         monkeypatch.setattr(NodeEnvironment, "_run_script_function", run)
         monkeypatch.setattr(simulated_cluster._Node, "start", start_in_environment)
+
+    def projects(self):
+        """The name of the project that each running node has in its environment."""
+        return {node: self.releases.get((node, self.started[node]), "").partition("-")[0] for node in self.running()}
 
     def release(self):
         """The release of Ray in the one environment that runs."""
@@ -122,9 +140,56 @@ def test_an_unsupported_worker_is_named_and_can_be_left_behind(nodes, cluster, f
     assert nodes.release() == "2.61"
 
 
-def test_deployed_code_is_not_dropped_silently(nodes, cluster):
-    nodes.facts["head", nodes.started["head"]] = {"deployed": "yes"}
-    assert "deployed code would be missing" in cluster.restart_cluster().error
+@pytest.fixture(params=[FILE, OWN], ids=["managed", "own Ray"])
+def shop(request, nodes, tmp_path):
+    """A cluster whose file names only requirements, and which got its project by `deploy --project`."""
+    cluster = nodes.operator("me", request.param + "deploy: {requirements: [dill]}\n")
+    assert cluster.start_cluster().success
+    assert cluster.deployment.deploy(project=make_wheel(tmp_path, name="shop")).success
+    cluster.config.save_config(
+        {**cluster.config.load_config(), "cluster": {"python_version": "3.10", "ray_version": "2.61"}}
+    )
+    return cluster
+
+
+CHANGES = {
+    "upgrade": lambda cluster: cluster.restart_cluster(),
+    "new worker": lambda cluster: cluster.scale_cluster("add", "c"),
+    "new head": lambda cluster: cluster.move_head("c"),
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_deployed_code_reaches_each_new_environment_and_node(nodes, shop, change):
+    assert CHANGES[change](shop).message == ""
+    assert set(nodes.projects().values()) == {"shop"}
+    assert ("c" in nodes.running()) == (change != "upgrade")
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_nothing_is_stopped_or_added_if_the_deployed_code_cannot_be_built(nodes, shop, change, tmp_path):
+    next(tmp_path.glob("shop-*.whl")).unlink()
+    before = nodes.state()["ray"], dict(nodes.started)
+    assert "would be missing" in CHANGES[change](shop).message
+    assert (nodes.state()["ray"], nodes.started) == before
+
+
+def test_a_project_that_was_configured_since_replaces_the_deployed_one(nodes, shop, tmp_path):
+    shop.config.set("deploy.project", str(make_wheel(tmp_path, name="market")))
+    assert shop.restart_cluster().success
+    assert set(nodes.projects().values()) == {"market"}
+
+
+def test_jobs_are_on_probation_only_during_an_upgrade(cluster, monkeypatch):
+    probations, apply = [], simulated_cluster._Node.apply_work
+    monkeypatch.setattr(
+        simulated_cluster._Node,
+        "apply_work",
+        lambda node, spec: probations.append(spec["probation"]) or apply(node, spec),
+    )
+    cluster.config.set("work.jobs.etl", "run")
+    assert [cluster.restart_cluster().message for _ in range(2)] == ["", ""]
+    assert probations == [20, 0]
 
 
 def test_a_cluster_moves_from_its_own_ray_and_back(nodes):
