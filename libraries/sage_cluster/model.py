@@ -107,6 +107,8 @@ class WorkStatus:
     """The number of times that the job has been attempted since an operator started it."""
     last_error: str = ""
     """The reason for the job's last failure. It remains set while a retry is running."""
+    max_attempts: int = 0
+    """The number of attempts that the job's ``retries`` allow. It is 0 until the job has failed."""
 
     @property
     def is_well(self) -> bool:

@@ -16,6 +16,7 @@ from tests.support.robot_runs import run_robot_forked
 
 class Farm(Provider):
     machines = build = get_build_settings = controller_address = None
+    reasons = property(lambda _: {})
 
     def get_start_command(self):
         return "farm up"

@@ -125,7 +125,7 @@ def print_jobs_and_applications(statuses: Sequence[WorkStatus]) -> None:
             workload_status.name,
             workload_status.kind,
             click.style(workload_status.state, fg="green" if workload_status.is_well else "red"),
-            str(workload_status.attempts or ""),
+            " of ".join(map(str, filter(None, (workload_status.attempts, workload_status.max_attempts)))),
         )
         for workload_status in statuses
     ]

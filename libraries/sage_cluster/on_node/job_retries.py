@@ -96,7 +96,8 @@ def _record_failure(
         "is_reported": submission_id in spec["reported"] or (not is_new_failure and last_failure["is_reported"]),
     }
     # A new head runs a failed job again, unless the job has used up its configured retries.
-    if (failure_record := {**failure, "is_exhausted": 0 < retry_limit < attempt_count}) != last_failure:
+    failure_record = {**failure, "is_exhausted": 0 < retry_limit < attempt_count, "max_attempts": retry_limit + 1}
+    if failure_record != last_failure:
         other_jobs_failures = {
             key: other_failure for key, other_failure in failures.items() if other_failure["name"] != name
         }

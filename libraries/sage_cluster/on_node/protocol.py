@@ -296,6 +296,7 @@ class WorkStatusRow(TypedDict):
     message: str
     attempts: NotRequired[int]
     last_error: NotRequired[str]
+    max_attempts: NotRequired[int]
 
 
 class JobRetrySpec(NodeSpec):

@@ -368,7 +368,7 @@ def _build_status_rows(
             if not was_retried and (run or failure["is_exhausted"]):  # without a run, it failed on an earlier head
                 retry_prefix = "" if failure["is_final"] else "a retry is pending after: "
                 row["state"], row["message"] = "FAILED", retry_prefix + failure["error"]
-            row["attempts"] = failure["attempt"] + was_retried
+            row["attempts"], row["max_attempts"] = failure["attempt"] + was_retried, failure.get("max_attempts", 0)
             if state != "SUCCEEDED":
                 row["last_error"] = failure["error"]
         elif state != "NOT_STARTED":

@@ -309,7 +309,7 @@ def test_a_failure_is_counted_and_retried_once_whoever_asks(ray):
     assert (row["state"], row["attempts"], row["last_error"]) == ("RUNNING", 2, "worker lost")
     ray.jobs[-1]["status"] = "SUCCEEDED"
     (row,) = work.get_work_status_rows(ray.spec, ray.raylet)
-    assert (row["attempts"], row.get("last_error")) == (2, None)
+    assert (row["attempts"], row["max_attempts"], row.get("last_error")) == (2, 2, None)
 
 
 @pytest.mark.parametrize("filler", [0, 200])

@@ -81,6 +81,7 @@ def test_the_package_names_every_dependency_that_the_managers_import():
     program = "import sys, sage_cluster.deployment_manager; sys.exit('poetry' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", program], check=False).returncode == 0
     assert {normalize_package_name(owners[name][0]) for name in outside} - {
+        "aiohttp",  # imported only to follow a job, and part of the ray[default] that a head has
         "poetry-core",  # imported only to read a project, which a supervisor on a node does not have
         "pydantic-core",
         "py-rattler",
