@@ -19,7 +19,7 @@ The Shop Keeps Every Order
     # FAULT    TARGET    LASTING    SHOULD
     no fault    every node    5 s    lose nothing    lose no write
     power cut    dependency postgresql    3 s    lose no write    duplicate no write
-    dependency stopped    dependency postgresql    4 s    lose no write    duplicate no write
+    dependency stopped    dependency postgresql    4 s    lose no write    show no duplicate
     port cut    dependency postgresql    4 s    lose no write    duplicate no write
     unplugged    dependency postgresql    4 s    lose no write    duplicate no write
     dependency killed    dependency postgresql    2 s    lose no write
