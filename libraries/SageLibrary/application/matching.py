@@ -4,15 +4,27 @@ from __future__ import annotations
 
 import re
 
+GROUPED_NUMBER_PATTERN = re.compile(r"""(?<=[ \t$€£¥=:"'])[1-9]\d{0,2}(?:,\d{3})+(?!,?\d)""")
+"""Matches a number with thousands separators. At the start of a line or a list, the commas may separate values."""
+
 
 def contains_text(text: str, expected: str) -> bool:
     """Return whether ``text`` contains ``expected``.
 
-    Part of a longer number does not match. For example, 42 is not found in 142, -42 or 42.5.
+    Part of a longer number does not match. For example, 42 is not found in 142, -42, 42.5 or "EUR 42,000".
     """
     lookbehind = r"(?<![0-9])(?<![0-9]\.)(?<!^-)(?<![^0-9A-Za-z]-)" if expected[:1].isdigit() else ""
     lookahead = r"(?![0-9])(?!\.0*[1-9])" if expected[-1:].isdigit() else ""
-    return bool(re.search(f"{lookbehind}{re.escape(expected)}{lookahead}", text))
+    commas = {
+        position
+        for number in GROUPED_NUMBER_PATTERN.finditer(text)
+        for position in range(*number.span())
+        if text[position] == ","
+    }
+    return any(
+        not (lookbehind and match.start() - 1 in commas) and not (lookahead and match.end() in commas)
+        for match in re.finditer(f"{lookbehind}{re.escape(expected)}{lookahead}", text)
+    )
 
 
 def explain_partial_number_match(text: str, expected: str) -> str:

@@ -16,7 +16,7 @@ from robot.api import SkipExecution, logger
 
 import SageLibrary.application
 from sage_cluster.deployment.archive import Archive
-from sage_lab.errors import NodeStateError
+from sage_lab.errors import LabError, NodeStateError
 from sage_lab.faults.families import shared_directory
 from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.providers import Machine
@@ -165,6 +165,15 @@ class StagedApplication:
         return is_lab_provided_directory and bool(
             self._context.lab.run("head", ["ls", "-A", self._shared_directory], user="sage").stdout
         )
+
+    def count_shared_files(self) -> int | None:
+        """Return the number of files in the shared directory, or None if they cannot be counted."""
+        if self.has_shared_directory:
+            with suppress(LabError):
+                argv = ["find", self._shared_directory, "-type", "f", "-printf", "."]
+                if not (listing := self._context.lab.run("head", argv, user="sage")).returncode:
+                    return len(listing.stdout)
+        return None
 
     def check_shared_directory_was_used(self, faults: Faults) -> None:
         """Raise InconclusiveError if a fault targeted the shared directory but the application did not use it."""

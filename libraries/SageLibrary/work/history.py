@@ -9,7 +9,7 @@ import json
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from pathlib import Path
 from typing import Any
@@ -82,7 +82,8 @@ class WriteRecord:
     """A write request with a unique value, and the result of reading that value back later.
 
     ``copy_count`` is the number of stored copies. If the read failed, ``copy_count`` is None and ``error`` gives the
-    reason. ``duplicate_blind_spot`` says why the read would not have shown a second copy.
+    reason. ``duplicate_blind_spot`` says why the read would not have shown a second copy. The doubts say how the
+    record differs from those without faults, in a way that may mean a loss or a duplicate.
     """
 
     request: Request
@@ -91,6 +92,8 @@ class WriteRecord:
     error: str = ""
     duplicate_blind_spot: str = ""
     was_read_by_new_replicas: bool = False
+    loss_doubt: str = ""
+    duplicate_doubt: str = ""
 
     @property
     def is_acknowledged(self) -> bool:
@@ -290,18 +293,23 @@ def _collect_writes(requests: Sequence[Request], events: Iterable[Event]) -> tup
     reads: dict[str, list[WriteRecord]] = defaultdict(list)
     for event in events:
         if event.name == READ_BACK_EVENT and (request := request_by_id.get(event.details["request"])):
-            details = {"error": "", "blind_spot": "", "new_replicas": False, **event.details}
-            reads[request.id].append(
-                WriteRecord(
-                    request, *(details[key] for key in ("unique", "copies", "error", "blind_spot", "new_replicas"))
-                )
-            )
+            defaults = {"error": "", "blind_spot": "", "new_replicas": False, "loss_doubt": "", "duplicate_doubt": ""}
+            details = {**defaults, **event.details}
+            reads[request.id].append(WriteRecord(request, *(details[key] for key in ("unique", "copies", *defaults))))
 
     def rank_by_gravity(write: WriteRecord) -> tuple[bool, bool, int, bool]:
         is_lost = write.is_acknowledged and write.copy_count == 0
         return is_lost, write.copy_count is None, write.copy_count or 0, write.was_read_by_new_replicas != is_lost
 
-    return tuple(max(reads[request.id], key=rank_by_gravity) for request in requests if request.id in reads)
+    return tuple(
+        replace(
+            max(own_reads, key=rank_by_gravity),
+            loss_doubt=max(read.loss_doubt for read in own_reads),
+            duplicate_doubt=max(read.duplicate_doubt for read in own_reads),
+        )
+        for request in requests
+        if (own_reads := reads.get(request.id))
+    )
 
 
 def _build_request(

@@ -12,6 +12,7 @@ SHOW_NO_DUPLICATE_PHRASE = "show no duplicate"
 """Like ``duplicate no write``, but it also holds if the read cannot show duplicates."""
 WRITE_PROMISE_PHRASES = (LOSE_NO_WRITE_PHRASE, DUPLICATE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE)
 DUPLICATE_READ_BACK_ADVICE = "read back a list, or a search for {{unique}}, that has one record per write"
+DOUBT_ADVICE = "if that is harmless, let read_back= return only what the write must store"
 DURABILITY_ADVICE = "acknowledge a write only after it is committed to durable storage"
 IDEMPOTENCY_ADVICE = (
     "make the write idempotent, for example with a unique key: an attempt that timed out may have succeeded"
@@ -46,7 +47,13 @@ def explain_why_unverifiable(history: History, phrase: str) -> str:
     for write in history.writes:
         if write.copy_count is None and (phrase != LOSE_NO_WRITE_PHRASE or write.is_acknowledged):
             return f"cannot be checked: reading a write back ended with {write.error}"
-    if phrase == DUPLICATE_NO_WRITE_PHRASE and (blind_spot := _find_duplicate_blind_spot(history)):
+    is_about_loss = phrase == LOSE_NO_WRITE_PHRASE
+    doubts = [write.loss_doubt if is_about_loss else write.duplicate_doubt for write in history.writes]
+    if doubts := list(dict.fromkeys(filter(None, doubts))):
+        others = f", and {len(doubts) - 1} more differ" * (len(doubts) > 1)
+        return f"is in doubt: {doubts[0]}{others}; {DOUBT_ADVICE}"
+    blind_spot = next((write.duplicate_blind_spot for write in history.writes if write.duplicate_blind_spot), "")
+    if phrase == DUPLICATE_NO_WRITE_PHRASE and blind_spot:
         return f"cannot be checked: {blind_spot}; {DUPLICATE_READ_BACK_ADVICE}"
     sent_writes = [*(write.request for write in history.writes), *(one for one in history.requests if one.is_write)]
     for fault in history.faults:

@@ -42,6 +42,7 @@ class OutcomeCounts:
     """The task attempts whose process or node died, including those that Ray retried."""
     tasks_that_raised: Counter[str] = field(default_factory=Counter)
     """The failed tasks that ended with an exception, rather than with the death of their process or node."""
+    cancelled_tasks: Counter[str] = field(default_factory=Counter)
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
@@ -52,9 +53,9 @@ class OutcomeCounts:
             else next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
         )
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
-        finished_tasks, failed_tasks, dead_actors, restarted_actors, interrupted_tasks, tasks_that_raised = (
+        finished_tasks, failed_tasks, dead_actors, restarted_actors, interrupted_tasks, tasks_that_raised, cancelled = (
             Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})
-            for key in ("finished", "failed", "dead", "restarted", "interrupted", "raised")
+            for key in ("finished", "failed", "dead", "restarted", "interrupted", "raised", "cancelled")
         )
         has_gcs_counts = any(event.name == "tally" for event in gcs_events)
         lost_blocks = len(_SKIPPED_BLOCK_PATTERN.findall(output))
@@ -68,6 +69,7 @@ class OutcomeCounts:
             restarted_actors,
             interrupted_tasks,
             tasks_that_raised,
+            cancelled,
         )
 
     def find_interrupted_tasks(self, baseline: OutcomeCounts) -> set[str]:
@@ -106,6 +108,10 @@ class OutcomeCounts:
         """
         extra_exception_counts = self._count_expected_exceptions(baseline) - baseline.tasks_that_raised
         return set(extra_exception_counts & (baseline.finished_tasks - self.finished_tasks))
+
+    def find_abandoned_tasks(self, baseline: OutcomeCounts) -> set[str]:
+        """Return the task functions that were cancelled, and finished less often than in ``baseline``."""
+        return set(self.cancelled_tasks & (baseline.finished_tasks - self.finished_tasks))
 
     def find_tasks_with_varying_calls(self, baseline: OutcomeCounts) -> set[str]:
         """Return the task functions whose number of calls differs between this run and ``baseline``.

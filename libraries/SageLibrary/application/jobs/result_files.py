@@ -55,12 +55,18 @@ class ResultContent:
                 strict=True,
             )
         )
-        items, units, seen_header_rows = [], set(), set()
-        for name, data in files.items():
-            rows = parquet_rows_by_name.get(name)
-            file_items, unit, header = _parse_file(name.lower(), data) if rows is None else (rows, "rows", None)
-            items += file_items[header in seen_header_rows :]
-            seen_header_rows |= {header} - {None}
+        parsed_files = [
+            _parse_file(name.lower(), data)
+            if (rows := parquet_rows_by_name.get(name)) is None
+            else (rows, "rows", None)
+            for name, data in files.items()
+        ]
+        # A file's only row may be data, unless it also stands above the rows of another file.
+        headers = {header for file_items, _, header in parsed_files if header and len(file_items) > 1}
+        items, units, seen_headers = [], set(), set()
+        for file_items, unit, header in parsed_files:
+            items += file_items[header in seen_headers :]
+            seen_headers |= {header} & headers
             units.add(unit)
         return cls(items, " or ".join(sorted(units)), not glob.has_magic(pattern))
 

@@ -138,6 +138,7 @@ class JobRunner:
                 for pattern, files in result.results.items()
             },
             end_time,
+            self.staged_application.count_shared_files(),
         )
 
     def _reset_state(self) -> None:

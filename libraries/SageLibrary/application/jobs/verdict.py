@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -19,6 +20,7 @@ from SageLibrary.application.jobs.promise import (
     extract_driver_output,
 )
 from SageLibrary.application.jobs.result_files import ResultContent
+from SageLibrary.application.matching import contains_text
 from SageLibrary.application.spec.job import Job
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import ProgramResult
@@ -38,6 +40,10 @@ LOST_ACTOR_STATE_ADVICE = (
 
 def _split_advice(message: str) -> list[str]:
     return message.split(f"\n{ADVICE_PREFIX}")
+
+
+def _mask_numbers(line: str) -> str:
+    return re.sub(r"-?\d[\d.,]*", "0", line.strip())
 
 
 def _make_broken_result(promise: str, message: str, *advice: str, is_only_late: bool = False) -> PromiseResult:
@@ -65,6 +71,7 @@ class JobRun:
     outcome_counts: OutcomeCounts
     result_content_by_pattern: Mapping[str, ResultContent]
     end_time: float
+    shared_file_count: int | None = None
 
 
 @dataclass(frozen=True)
@@ -146,13 +153,12 @@ class JobRunChecker:
         except InconclusiveError as error:
             return _make_unproven_result(LOSE_NO_WORK_PHRASE, str(error))
         result, losses = run.program_result, format_short_list(lost_work)
-        if lost_work and (
-            has_differences or counts.lost_trials or counts.lost_blocks or not self.requires_baseline_comparison
-        ):
+        substitutes = counts.finished_tasks.keys() - baseline_counts.finished_tasks.keys()
+        may_be_made_up_for = self.requires_baseline_comparison or (substitutes and self.has_result_check)
+        if lost_work and (has_differences or counts.lost_trials or counts.lost_blocks or not may_be_made_up_for):
             message = f"after {result.seconds:.0f} s it ended with status {result.status}, but lost {losses}"
             return _make_broken_result(LOSE_NO_WORK_PHRASE, message, *lost_work.values())
-        if lost_work and not self.job.result_file_patterns:
-            message = f"it lost {losses}; its output is the same, but may not depend on that work"
+        if not self.job.result_file_patterns and (message := self._describe_missing_work(run, losses)):
             return _make_unproven_result(LOSE_NO_WORK_PHRASE, message, RESULT_FILES_ADVICE, *lost_work.values())
         if not self.requires_baseline_comparison and (
             names := counts.find_tasks_that_raised_more_often(baseline_counts)
@@ -169,6 +175,21 @@ class JobRunChecker:
             summary = f"no call failed for good; Ray recorded {finished} finished, and {normal} without faults"
         return PromiseResult(LOSE_NO_WORK_PHRASE, PromiseState.HELD, summary)
 
+    def _describe_missing_work(self, run: JobRun, losses: str) -> str:
+        """Describe signs that the job lost or gave up work, or repeated the wrong call. Return "" if there are none."""
+        if losses:
+            return f"it lost {losses}; its output is as expected, but may not depend on that work"
+        counts, baseline_counts = run.outcome_counts, self.baseline.outcome_counts
+        names = counts.find_abandoned_tasks(baseline_counts)
+        if names and not baseline_counts.cancelled_tasks:
+            return f"it cancelled calls of {format_short_list(names)}, and fewer finished than without faults"
+        file_count, normal_count = run.shared_file_count, self.baseline.shared_file_count
+        has_failed_calls = bool(counts.failed_tasks - baseline_counts.failed_tasks)
+        is_file_missing = file_count is not None and file_count < (normal_count or 0)
+        if has_failed_calls and is_file_missing and self.get_control_run().shared_file_count == normal_count:
+            return f"calls failed, and it left {file_count} files in $SHARED_DIR, against {normal_count} without faults"
+        return ""
+
     def _check_results(self, run: JobRun, differences: Sequence[str], *, is_loss_proven: bool) -> PromiseResult | None:
         """Check the expected text, the result files and the output. Return None if the job names no result."""
         result, baseline_result = run.program_result, self.baseline.program_result
@@ -181,7 +202,7 @@ class JobRunChecker:
                 return _make_broken_result(phrase, message, *[LOST_ACTOR_STATE_ADVICE] * bool(restarted_actors))
         except InconclusiveError as error:
             return _make_unproven_result(phrase, str(error))
-        if reason := self._explain_empty_comparison(run):
+        if reason := self._explain_empty_comparison(run) or self._explain_misplaced_text(run):
             return _make_unproven_result(phrase, reason)
         if self.has_result_check:
             compared = [
@@ -210,6 +231,24 @@ class JobRunChecker:
             return f"'{SAME_OUTPUT_PHRASE}' has nothing to compare: the job printed nothing"
         if count := count_unattributed_lines(self.baseline.program_result, run.program_result):
             return append_advice(f"{count} new lines of output may be the raylet's or the job's", RESULT_FILES_ADVICE)
+        return ""
+
+    def _explain_misplaced_text(self, run: JobRun) -> str:
+        """Return why the expected text may not be the job's result, as when a warning quotes it. Else return ""."""
+        expected, result, baseline = self.job.expected_text, run.program_result, self.baseline.program_result
+        if not expected or self.requires_baseline_comparison:
+            return ""
+        normal_lines = [
+            line for line in (baseline.output + baseline.errors).splitlines() if contains_text(line, expected)
+        ]
+        normal_forms = set(map(_mask_numbers, normal_lines))
+        lines = [line for line in (result.output + result.errors).splitlines() if _mask_numbers(line) in normal_forms]
+        if lines and not any(contains_text(line, expected) for line in lines):
+            return append_advice(f"it printed '{lines[-1]}', and '{expected}' only elsewhere", RESULT_FILES_ADVICE)
+        if contains_text(baseline.output, expected) and not contains_text(result.output, expected):
+            return append_advice(
+                f"'{expected}' is only in its standard error, unlike without faults", RESULT_FILES_ADVICE
+            )
         return ""
 
     @staticmethod

@@ -106,7 +106,7 @@ class GcsReader:
         ]
         actor_ids = {b"", *(actor_data.actor_id for actor_data in actors)}
         counts_by_outcome: dict[str, Counter[str]] = {
-            key: Counter() for key in ("finished", "failed", "raised", "dead", "restarted")
+            key: Counter() for key in ("finished", "failed", "raised", "cancelled", "dead", "restarted")
         }
         attempts = self._list_task_attempts()
         orphan_ids = self._find_orphans(attempts)
@@ -117,9 +117,9 @@ class GcsReader:
                 task.task_info.actor_id in actor_ids
                 and state in counts_by_outcome
                 and not (state == "failed" and task.task_id in orphan_ids)
-                and not (error_type == self._common_pb2.TASK_CANCELLED or INTERNAL_METHOD_PATTERN.match(name))
+                and not INTERNAL_METHOD_PATTERN.match(name)
             ):
-                counts_by_outcome[state][name] += 1
+                counts_by_outcome["cancelled" if error_type == self._common_pb2.TASK_CANCELLED else state][name] += 1
                 counts_by_outcome["raised"][name] += error_type == self._common_pb2.TASK_EXECUTION_EXCEPTION
         for actor in actors:
             death_cause = actor.death_cause.actor_died_error_context

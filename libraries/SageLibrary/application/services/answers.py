@@ -21,6 +21,7 @@ TRIES_PER_REQUEST = 3
 MAX_SERIES_SECONDS = 10.0
 SERIES_INTERVAL_SECONDS = 2.0
 RATE_LIMIT_WINDOW_SECONDS = 1.0
+RATE_LIMIT_STATUSES = {HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE}
 
 
 class AnswerChecker:
@@ -100,7 +101,7 @@ class AnswerChecker:
         if self._is_rate_limited:
             time.sleep(scale_seconds(1 / self._request_mix.rate))
         response = probe.send(self._endpoint)
-        if response.status == HTTPStatus.TOO_MANY_REQUESTS != probe.expected_status and not self._is_rate_limited:
+        if response.status in RATE_LIMIT_STATUSES - {probe.expected_status} and not self._is_rate_limited:
             self._is_rate_limited = True
             time.sleep(RATE_LIMIT_WINDOW_SECONDS)
             return self._send(probe)

@@ -6,13 +6,17 @@ import time
 from collections import defaultdict
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from http import HTTPStatus
+from itertools import chain
+from operator import attrgetter
 
 from sage_cli.waiting import Deadline, poll, wait_while
 from sage_results.recording.events import Event
 from sage_results.recording.findings import append_advice
 from sage_results.recording.verdict import ApplicationError
+from SageLibrary.application.services.oddities import NormalWrite, find_oddities
 from SageLibrary.application.services.placeholders import RESPONSE_PLACEHOLDER_PREFIX, find_placeholder_names
 from SageLibrary.application.services.probe import Endpoint, Probe, Response
 from SageLibrary.application.services.records import Mention, RecordFormat, find_mentions
@@ -21,6 +25,7 @@ from SageLibrary.application.services.request_template import (
     fill_path_placeholders,
     generate_unique_value,
 )
+from SageLibrary.redaction import redact
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.history import READ_BACK_EVENT
 
@@ -28,6 +33,9 @@ READ_BACK_TIMEOUT_SECONDS = 10.0
 """How long to wait for an acknowledged write to become readable."""
 READ_BACK_INTERVAL_SECONDS = 1.0
 READER_THREAD_COUNT = 4
+MIN_TRIAL_WRITES, TRIAL_WRITES_PER_DATA_ROW, MAX_TRIAL_WRITES = 6, 3, 30
+MAX_TRIAL_SECONDS = 5.0
+"""After this time, no further trial write of a template is sent."""
 READ_BY_ID_BLIND_SPOT = "read_back= returns only the record in the response"
 GROWTH_BLIND_SPOT = "an old write gained another kind of record during the row, which may be a copy"
 NOT_FOUND_STATUSES = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
@@ -49,35 +57,53 @@ class SentWrite:
 
 @dataclass
 class _TrialWrite:
-    """A write that was made without faults, the request that reads it, and the form of its record."""
+    """A write that was made without faults, the request that reads it, and its records."""
 
-    unique_value: str
+    write_request: Probe
     read_request: Probe
     record_format: RecordFormat
+    records: NormalWrite
+    is_settled: bool = False
     has_grown: bool = False
     """Whether the write has gained a kind of record since the last fault began: an event, or an altered copy."""
+    was_readable_before_fault: bool = True
+
+    def reread(self, endpoint: Endpoint, *, is_before_fault: bool) -> None:
+        response = self.read_request.send(endpoint)
+        if not _is_success_or_not_found(response):
+            return
+        mentions = _find_mentions_in(response, self.write_request.unique_value)
+        old_format, self.record_format = self.record_format, self.record_format.settle(mentions)
+        self.has_grown = not is_before_fault and (self.has_grown or self.record_format != old_format)
+        records = self.record_format.select_records(mentions)
+        self.records = replace(self.records, latest=records)
+        if is_before_fault:
+            self.was_readable_before_fault = bool(records)
+            if records and not self.is_settled:
+                self.records, self.is_settled = replace(self.records, settled=records), True
 
 
 class WriteVerifier:
     """Determines how many times a service stored each write, by reading the data back.
 
-    Each write contains a unique value. A trial write before any fault shows how the answer to a read differs between a
-    stored value and an unknown one.
+    Each write contains a unique value. Trial writes before any fault show how the answer to a read differs between a
+    stored value and an unknown one, and what a whole record looks like.
     """
 
     def __init__(self, templates: Sequence[RequestTemplate], endpoint: Endpoint) -> None:
-        """Send one trial write per template, and read it back.
+        """Send trial writes for each template, and read them back.
 
         Raises ApplicationError if the read cannot tell the written value from one that was never written.
         """
-        self._trials = {template: _make_trial_write(template, endpoint) for template in templates}
+        self._trials = {template: _make_trial_writes(template, endpoint) for template in templates}
+        self._normal_oddities: set[tuple[RequestTemplate, bool, str]] = set()
+        self.is_disturbed = False
+        """Whether a fault may have touched the writes. While it is false, whatever looks odd is learned as normal."""
 
-    def reread_trial_writes(self, endpoint: Endpoint, *, is_before_fault: bool = True) -> None:
-        """Learn which records a write gains as it ages. Those that appear before a fault are no duplicates."""
-        for trial in self._trials.values():
-            mentions = _find_mentions_in(trial.read_request.send(endpoint), trial.unique_value)
-            old_format, trial.record_format = trial.record_format, trial.record_format.settle(mentions)
-            trial.has_grown = not is_before_fault and (trial.has_grown or trial.record_format != old_format)
+    def reread_trial_writes(self, endpoint: Endpoint) -> None:
+        """Learn how the records of a write change as it ages. Those that appear before a fault are no duplicates."""
+        for trial in chain.from_iterable(self._trials.values()):
+            trial.reread(endpoint, is_before_fault=not self.is_disturbed)
 
     def send_writes(self, endpoint: Endpoint) -> list[SentWrite]:
         """Send one write per template."""
@@ -90,13 +116,14 @@ class WriteVerifier:
         The read request may need a field from the response to the write, such as a record ID. If a write failed and its
         response lacks that field, no event is returned for it.
         """
-        self.reread_trial_writes(endpoint, is_before_fault=False)
+        self.reread_trial_writes(endpoint)
         events_by_request_label: dict[str, Event] = {}
         pending_writes = list(writes)
 
         def needs_another_read(write: SentWrite) -> bool:
-            stored_copy_count = events_by_request_label[write.request_label].details["copies"]
-            return stored_copy_count is None or (write.is_acknowledged and not stored_copy_count)
+            details = events_by_request_label[write.request_label].details
+            is_incomplete = not details["copies"] or any(not one.suggests_duplicate for one in details["oddities"])
+            return details["copies"] is None or (write.is_acknowledged and is_incomplete)
 
         def read_back_pending_writes() -> list[SentWrite]:
             events_by_request_label.update(self._read_back_writes(pending_writes, endpoint))
@@ -113,7 +140,30 @@ class WriteVerifier:
                 Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)),
                 interval_seconds=scale_seconds(READ_BACK_INTERVAL_SECONDS),
             )
+        if self._find_vanished_trial_writes():  # they may have become readable while the others were awaited
+            self.reread_trial_writes(endpoint)
+        for write in writes:
+            if event := events_by_request_label.get(write.request_label):
+                self._turn_oddities_into_doubts(write, event)
         return list(events_by_request_label.values())
+
+    def _find_vanished_trial_writes(self) -> list[_TrialWrite]:
+        trials = chain.from_iterable(self._trials.values())
+        return [trial for trial in trials if trial.was_readable_before_fault and not trial.records.latest]
+
+    def _turn_oddities_into_doubts(self, write: SentWrite, event: Event) -> None:
+        details = event.details
+        for oddity in details.pop("oddities"):
+            if not self.is_disturbed:
+                self._normal_oddities.add((write.template, oddity.suggests_duplicate, oddity.subject))
+            elif oddity.suggests_duplicate or write.is_acknowledged:
+                key = "duplicate_doubt" if oddity.suggests_duplicate else "loss_doubt"
+                details.setdefault(key, redact(f"the write {write.probe.unique_value} {oddity.description}"))
+        if vanished := self._find_vanished_trial_writes():
+            details["loss_doubt"] = (
+                f"{len(vanished)} older writes, such as {vanished[0].write_request.unique_value}, "
+                "were readable before the fault and are gone"
+            )
 
     def _read_back_writes(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> dict[str, Event]:
         events_by_request_label: dict[str, Event] = {}
@@ -149,13 +199,18 @@ class WriteVerifier:
         return events_by_request_label
 
     def _make_read_back_event(self, write: SentWrite, response: Response) -> Event:
-        trial = self._trials[write.template]
-        record_format = trial.record_format
-        blind_spot = GROWTH_BLIND_SPOT if trial.has_grown else record_format.duplicate_blind_spot
-        copy_count = (
-            record_format.count_copies(_find_mentions_in(response, write.probe.unique_value))
-            if _is_success_or_not_found(response)
-            else None
+        all_trials, written_text = self._trials[write.template], _describe_data(write.probe)
+        equal_trials = [trial for trial in all_trials if _describe_data(trial.write_request) == written_text]
+        trials = equal_trials or all_trials
+        record_format = max((trial.record_format for trial in trials), key=attrgetter("lookalike_count"))
+        has_grown = any(trial.has_grown for trial in trials)
+        blind_spot = GROWTH_BLIND_SPOT if has_grown else record_format.duplicate_blind_spot
+        mentions = _find_mentions_in(response, write.probe.unique_value)
+        copy_count = record_format.count_copies(mentions, written_text) if _is_success_or_not_found(response) else None
+        oddities = find_oddities(
+            record_format.select_records(mentions),
+            [trial.records for trial in trials],
+            has_same_data=bool(equal_trials),
         )
         is_read_by_id = bool(write.probe.read_back_call and find_placeholder_names(write.probe.read_back_call.path))
         details: dict[str, object] = {
@@ -163,6 +218,11 @@ class WriteVerifier:
             "unique": write.probe.unique_value,
             "copies": copy_count,
             "blind_spot": READ_BY_ID_BLIND_SPOT if is_read_by_id else blind_spot,
+            "oddities": [
+                oddity
+                for oddity in oddities
+                if (write.template, oddity.suggests_duplicate, oddity.subject) not in self._normal_oddities
+            ],
         }
         if copy_count is None:
             details["error"] = f"{response.status_or_error} {response.body_end_excerpt}".strip()
@@ -211,9 +271,26 @@ def _read_unknown_value(read_request: Probe, unique_value: str, endpoint: Endpoi
     return _find_mentions_in(request.send(endpoint), unknown_value)
 
 
-def _make_trial_write(template: RequestTemplate, endpoint: Endpoint) -> _TrialWrite:
-    write_request = template.next_probe()
-    value, response = write_request.unique_value, write_request.send(endpoint)
+def _describe_data(write_request: Probe) -> str:
+    """Return what a write sends, without its unique value. Writes of the same data row have the same text."""
+    return f"{write_request.call} {write_request.body}".replace(write_request.unique_value, "")
+
+
+def _make_trial_writes(template: RequestTemplate, endpoint: Endpoint) -> list[_TrialWrite]:
+    """Make trial writes of a template's first data rows. Only the first write must succeed."""
+    deadline = Deadline(MAX_TRIAL_SECONDS)
+    count = min(max(MIN_TRIAL_WRITES, TRIAL_WRITES_PER_DATA_ROW * template.data_row_count), MAX_TRIAL_WRITES)
+    trials = [_make_trial_write(request := template.next_probe(), request.send(endpoint), endpoint)]
+    with suppress(ApplicationError):  # the rows report a service that loses some writes even without faults
+        while len(trials) < count and not deadline.has_expired():
+            if (response := (request := template.next_probe()).send(endpoint)).status != request.expected_status:
+                break
+            trials.append(_make_trial_write(request, response, endpoint))
+    return trials
+
+
+def _make_trial_write(write_request: Probe, response: Response, endpoint: Endpoint) -> _TrialWrite:
+    value = write_request.unique_value
     if read_request := _build_read_request(write_request, response):
         # Samples from before and after the real read show the fields that change by themselves, such as a time.
         absent_samples = [_read_unknown_value(read_request, value, endpoint)]
@@ -233,7 +310,8 @@ def _make_trial_write(template: RequestTemplate, endpoint: Endpoint) -> _TrialWr
             Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)),
             interval_seconds=scale_seconds(READ_BACK_INTERVAL_SECONDS / 4),
         ):
-            return _TrialWrite(value, read_request, record_format)
+            records = record_format.select_records(_find_mentions_in(response, value))
+            return _TrialWrite(write_request, read_request, record_format, NormalWrite(records, records, records))
     problem = (
         f"without any fault, the write {value} of '{write_request.call}' cannot be read back: "
         f"'{(read_request or write_request).call}' returned {response.status_or_error} {response.body_start_excerpt}"

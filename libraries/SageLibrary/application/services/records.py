@@ -28,13 +28,14 @@ class Mention:
     """One field or line that contains a write's value.
 
     ``fields`` holds the enclosing object's fields as text, without the empty ones. ``exact_count`` is how often the
-    value stands there as a word of its own.
+    value stands there as a word of its own. ``filled_keys`` also names the fields that are 0 or false.
     """
 
     place: Place
     is_in_list: bool
     exact_count: int
     fields: Mapping[str, str]
+    filled_keys: frozenset[str] = frozenset()
 
     @property
     def text(self) -> str:
@@ -72,8 +73,14 @@ def _walk(node: dict[str, object] | list[object], value: str, depth: int, *, is_
             yield from _walk(child, value, depth + 1, is_in_list=is_in_list or holds_records)
         elif value in str(child):
             name = LIST_ITEM if holds_records else key
-            fields = _describe_fields(node if isinstance(node, dict) and not holds_records else {name: child}, value)
-            yield Mention((depth, name), is_in_list or holds_records, _count_exact(str(child), value), fields)
+            record = node if isinstance(node, dict) and not holds_records else {name: child}
+            yield Mention(
+                (depth, name),
+                is_in_list or holds_records,
+                _count_exact(str(child), value),
+                _describe_fields(record, value),
+                frozenset(key.replace(value, VALUE_MARKER) for key, one in record.items() if one or one == 0),
+            )
 
 
 def _count_exact(text: str, value: str) -> int:
@@ -132,12 +139,12 @@ class RecordFormat:
         )
         if best is None:
             return None
-        distinct_kinds = {record.text: record.kind for record in best._select_records(stored)}
+        distinct_kinds = {record.text: record.kind for record in best.select_records(stored)}
         return replace(best, lookalike_count=max(Counter(distinct_kinds.values()).values())).settle(stored)
 
     def settle(self, stored: Sequence[Mention]) -> Self:
         """Allow for the kinds of records that the sample write has gained since, such as a later event."""
-        kinds = {record.kind for record in self._select_records(stored)}
+        kinds = {record.kind for record in self.select_records(stored)}
         return replace(self, kind_count=max(self.kind_count, len(kinds)))
 
     @property
@@ -149,20 +156,21 @@ class RecordFormat:
             return f"without faults, one write already has {self.lookalike_count} records that differ only in numbers"
         return ""
 
-    def count_copies(self, mentions: Sequence[Mention]) -> int | None:
-        """Return how often a write is stored, or None if the answer reports an error in place of the record."""
-        records = self._select_records(mentions)
-        if any(map(self._is_error, records)):
+    def count_copies(self, mentions: Sequence[Mention], written_text: str = "") -> int | None:
+        """Return how often a write is stored, or None if the answer reports an error in place of the record.
+
+        Words of ``written_text``, which is what the write sent, are no sign of an error.
+        """
+        records = self.select_records(mentions)
+        if any(self._is_error(record, written_text) for record in records):
             return None
         count_by_kind: Counter[str] = Counter()
         for record in records:
             count_by_kind[record.kind] += math.ceil(max(record.exact_count, 1) / max(self.sample.exact_count, 1))
-        return max(
-            math.ceil(max(count_by_kind.values(), default=0) / self.lookalike_count),
-            math.ceil(count_by_kind.total() / (self.kind_count * self.lookalike_count)),
-        )
+        return math.ceil(max(count_by_kind.values(), default=0) / self.lookalike_count)
 
-    def _select_records(self, mentions: Sequence[Mention]) -> list[Mention]:
+    def select_records(self, mentions: Sequence[Mention]) -> list[Mention]:
+        """Return the mentions that are records."""
         echo_fields = self.echo_fields
         return [
             mention
@@ -171,7 +179,7 @@ class RecordFormat:
             and (not echo_fields or any(mention.fields.get(key) != echo for key, echo in echo_fields.items()))
         ]
 
-    def _is_error(self, record: Mention) -> bool:
+    def _is_error(self, record: Mention, written_text: str) -> bool:
         """Return whether a mention has lost the sample's content, or has words of an error that the sample lacks."""
         sample = self.sample.fields
         if len(record.fields) == 1 < len(sample):
@@ -180,5 +188,5 @@ class RecordFormat:
         new_texts = [] if is_complete else [*(record.fields.keys() - sample.keys()), *record.fields.values()]
         new_texts += [record.fields.get(key, "") for key in self.echo_fields or ()]
         new_texts += [] if record.is_in_list else [record.fields.get(TEXT_LINE, "")]
-        sample_words = set(_ERROR_WORDS.findall(self.sample.text.lower()))
+        sample_words = set(_ERROR_WORDS.findall(f"{self.sample.text} {written_text}".lower()))
         return bool(set(_ERROR_WORDS.findall(" ".join(new_texts).lower())) - sample_words)

@@ -95,6 +95,7 @@ class ServiceScenario:
                 self._check_afterwards,
             )
         finally:
+            self._service.write_verifier.is_disturbed = False
             self._deployment.record_output_in_timeline()
 
     def _start_traffic(self) -> TrafficGenerator:
@@ -113,6 +114,7 @@ class ServiceScenario:
             self._run_check(self._row.check_during_fault, DURING_FAULT_LABEL)
 
         self._service.write_verifier.reread_trial_writes(self._endpoint)
+        self._service.write_verifier.is_disturbed = self._is_disturbed
         if baseline:
             self.runner.record_event(history.make_baseline_event(time.monotonic(), baseline))
         if self._upgrade:
@@ -148,8 +150,6 @@ class ServiceScenario:
                 self._recovery_deadline,
                 interval_seconds=scale_seconds(POLL_SECONDS / 4),
             )
-        if not self._is_disturbed:
-            self._service.write_verifier.reread_trial_writes(self._endpoint)
         self._record_event("driver ended", "head", said=self._deployment.describe_status())
 
     def _check_afterwards(self) -> None:
@@ -168,6 +168,8 @@ class ServiceScenario:
             self._read_writes_through_new_replicas()
 
     def _read_writes_through_new_replicas(self) -> None:
+        self._service.write_verifier.reread_trial_writes(self._endpoint)
+        self._service.write_verifier.is_disturbed = True
         if problem := self._deployment.replace_replicas():
             message = f"the replicas were replaced, to read the writes from their store, but {problem}"
             self._record_event(history.CHECK_FAILED_EVENT, message=message)

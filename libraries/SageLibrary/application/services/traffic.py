@@ -78,7 +78,11 @@ class TrafficGenerator:
             probe, request_number = template.next_probe(), next(self._request_numbers)
         request_label = f"request {request_number}" + f" ({probe.call})" * (str(probe.call) != self._request_mix.name)
         # Stalls are measured per key, so that a health check cannot hide a hanging write.
-        stall_tracking_key = str(template.unfilled_probe.call) if len(self._request_mix.templates) > 1 else ""
+        templates, call = self._request_mix.templates, template.unfilled_probe.call
+        namesakes = [other for other in templates if other.unfilled_probe.call == call]
+        stall_tracking_key = f"{call}{f' #{namesakes.index(template) + 1}' * (len(namesakes) > 1)}" * (
+            len(templates) > 1
+        )
         self._record_event(
             "asked",
             request=request_label,

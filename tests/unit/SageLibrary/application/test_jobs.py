@@ -93,8 +93,8 @@ def test_a_directory_that_is_too_large_names_its_largest_file(project, monkeypat
 
 @pytest.mark.parametrize(
     ("text", "is_there"),
-    [*((text, True) for text in ("42", "is 42.", '{"a":42}', "42.0", "答案42", "item-42")),
-     *((text, False) for text in ("142", "421", "42.5", "0.42", "-42", "is -42", ""))],
+    [*((text, True) for text in ("42", "is 42.", '{"a":42}', "42.0", "答案42", "item-42", "42,100", "[42,100]")),
+     *((text, False) for text in ("142", "421", "42.5", "0.42", "-42", "is -42", "", "$42,000.50"))],
 )  # fmt: skip
 def test_a_number_matches_whole(text, is_there):
     assert contains_text(text, "42") is is_there

@@ -1,5 +1,6 @@
 """A gallery of recorded jobs: each breaks a promise in its own way, or keeps it in a suspicious one."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,14 +19,15 @@ OUTPUT, SAME, QUICK = "converting\ndone\n", "same output", "finish within 60 s"
 LOST = {"finished": {"convert": 8}, "failed": {"convert": 1}}
 
 
-def run(output=OUTPUT, status=0, seconds=10, rows=None, tally=None):
+def run(output=OUTPUT, status=0, seconds=10, rows=None, tally=None, shared_files=9):
     counts = OutcomeCounts.from_run("", [Event(0, "tally", "", tally or {"finished": {"convert": 9}})])
     files = {} if rows is None else {"out.txt": ResultContent(list(rows), "lines", True)}
-    return JobRun(ProgramResult(status, output, "", seconds), None, None, counts, files, 0)
+    return JobRun(ProgramResult(status, output, "", seconds), None, None, counts, files, 0, shared_files)
 
 
-def make_checker(promises, rows=None):
+def make_checker(promises, rows=None, expect=""):
     job = Job("job", ApplicationSources(Path(), (), {}), result_file_patterns=() if rows is None else ("out.txt",))
+    job = replace(job, expected_text=expect)
     return JobRunChecker(job, list(map(JobPromise.parse, promises)), run(rows=rows), lambda: run(rows=rows))
 
 
@@ -62,6 +64,48 @@ def make_checker(promises, rows=None):
 def test_each_promise_of_a_job_has_its_result(faulted, promises, rows, expected):
     results = make_checker(promises, rows).evaluate_run(faulted)
     assert {result.promise: result.state for result in results if result.state != "held"} == expected
+
+
+RETRIED = {"finished": {"convert": 9}, "failed": {"convert": 1}}
+
+
+@pytest.mark.parametrize(
+    ("faulted", "state"),
+    [
+        pytest.param(run(tally=RETRIED), "held", id="repeats a failed call"),
+        pytest.param(run(tally=RETRIED, shared_files=8), "not shown", id="repeats the wrong call"),
+        pytest.param(run(tally={"finished": {"convert": 8}, "cancelled": {"convert": 1}}), "not shown", id="cancels"),
+        pytest.param(run(tally={"finished": {"convert": 9}, "cancelled": {"convert": 1}}), "held", id="speculates"),
+        pytest.param(run(tally=LOST), "broken", id="swallows a lost task"),
+        pytest.param(
+            run(tally={**LOST, "finished": {"convert": 8, "by_hand": 1}}), "not shown", id="does it otherwise"
+        ),
+    ],
+)
+def test_an_expected_text_does_not_vouch_for_all_work(faulted, state):
+    assert make_checker([], expect="done").evaluate_run(faulted)[0].state == state
+
+
+@pytest.mark.parametrize(
+    ("output", "errors", "state"),
+    [
+        ("expected total 276, got 20\ntotal 20", "", "not shown"),
+        ("gave up", "expected total 276", "not shown"),
+        ("total 20\ntotal 276", "", "held"),
+        ("resumed; total 276", "", "held"),
+    ],
+)
+def test_an_expected_text_that_is_only_quoted_shows_nothing(output, errors, state):
+    checker = replace(make_checker([], expect="total 276"), baseline=run("total 276"))
+    faulted = replace(run(), program_result=ProgramResult(0, output, errors, 10))
+    assert checker.evaluate_run(faulted)[1].state == state
+
+
+@pytest.mark.parametrize(("row", "is_different"), [(b"ann,refund\n", True), (b"name,kind\n", False)])
+def test_a_repeated_row_is_not_taken_for_a_header(row, is_different):
+    files = {"a.csv": b"ann,refund\n", "b.csv": b"name,kind\nbob,refund\n"}
+    once, twice = (ResultContent.from_files("*.csv", one, list) for one in (files, {**files, "c.csv": row}))
+    assert bool(once.describe_difference(twice)) == is_different
 
 
 def test_the_first_line_names_every_broken_promise():

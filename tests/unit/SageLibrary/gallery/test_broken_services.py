@@ -82,6 +82,54 @@ class LookupHidesDuplicates(RetriesBlindly):
         return 200, records[0] if records else {"ref": None}
 
 
+class StoresHalfATransfer(Shop):
+    def write(self, value):
+        self.store += [{"ref": value, "side": side} for side in ("debit", "credit")[: 2 - self.is_faulty]]
+        return 200, {}
+
+
+class StoresOnlyAMarker(Shop):
+    def write(self, value):
+        self.store.append({"ref": value, "at": "noon", "item": "" if self.is_faulty else "tea"})
+        return 200, {}
+
+
+class LeavesItPending(Shop):
+    def write(self, value):
+        self.store.append({"ref": value, "state": "pending" if self.is_faulty else "stored"})
+        return 200, {}
+
+
+class DropsOlderWrites(Shop):
+    def hit(self):
+        del self.store[:2]
+
+
+class IncrementsTwice(Shop):
+    field = "quantity"
+
+    def write(self, value):
+        self.store.append({"ref": value, "id": len(self.store) + 1, self.field: 1 + self.is_faulty})
+        return 200, {}
+
+
+class CountsItsAttempts(IncrementsTwice):
+    field = "attempts"
+
+
+class MarksItsRetry(Shop):
+    def write(self, value):
+        self.store += [{"ref": value, "by": name} for name in ("first", "retry")[: 1 + self.is_faulty]]
+        return 200, {}
+
+
+class StoresALineForEachWord(Shop):
+    def write(self, value):
+        value, _, words = value.partition("-")
+        self.store += [{"ref": value, "text": word, "owner": word != "failure" and "ann"} for word in words.split("-")]
+        return 200, {}
+
+
 class AddsAnInvoice(Shop):
     def hit(self):
         super().hit()
@@ -159,6 +207,14 @@ class DropsStaleConnections(Prices):
         return next(self.failures or iter(()), 200), 42
 
 
+class ShedsLoad(Prices):
+    refusals = 3
+
+    def get(self, value):
+        self.refusals -= self.was_hit and value == "300"
+        return 503 if self.was_hit and value == "300" and self.refusals >= 0 else 200, 42
+
+
 class LimitsTheRate(Prices):
     def get(self, value):
         is_refused, self.was_hit = self.was_hit and value == "300", self.was_hit and value != "300"
@@ -169,6 +225,10 @@ class LimitsTheRate(Prices):
 def states(tmp_path, monkeypatch):
     """Return a function that runs a row, and returns the promises that did not hold."""
     (tmp_path / "items.csv").write_text("item\n" + "\n".join(map(str, range(301))))
+    (tmp_path / "words.csv").write_text("words\ntea\ntea-milk\nfailure")
+    (tmp_path / "one-by-id.csv").write_text(
+        "ask,read_back\n" + "".join(f"{one['ask']},{one['read_back']}\n" for one in (WRITES, BY_ID))
+    )
 
     def run(shop, arguments, *promises, **options):
         run.evaluation = run_row(shop(), arguments, promises, tmp_path, monkeypatch, **options)
@@ -194,6 +254,13 @@ def states(tmp_path, monkeypatch):
         (ReplaysAndMarks, WRITES, DUPLICATE, "not shown"),
         (AlwaysTwiceWithNewIds, WRITES, DUPLICATE, "not shown"),
         (LookupHidesDuplicates, WRITES, DUPLICATE, "not shown"),
+        (StoresHalfATransfer, WRITES, LOSE, "not shown"),
+        (StoresOnlyAMarker, WRITES, LOSE, "not shown"),
+        (LeavesItPending, WRITES, LOSE, "not shown"),
+        (DropsOlderWrites, WRITES, LOSE, "not shown"),
+        (IncrementsTwice, WRITES, DUPLICATE, "not shown"),
+        (MarksItsRetry, WRITES, "show no duplicate", "not shown"),
+        (Shop, {"requests": "one-by-id.csv"}, DUPLICATE, "not shown"),
     ],
 )
 def test_a_service_that_mishandles_writes_does_not_pass(states, shop, arguments, promise, state):
@@ -205,6 +272,7 @@ def test_a_service_that_mishandles_writes_does_not_pass(states, shop, arguments,
     [
         (Shop, [LOSE, DUPLICATE]),
         (AddsAnInvoice, [LOSE, DUPLICATE]),
+        (CountsItsAttempts, [LOSE, DUPLICATE]),
         (KeepsDoubleEntries, [LOSE, DUPLICATE]),
         (EchoesTheQuery, [LOSE, DUPLICATE]),
         (AnswersInLines, [LOSE, DUPLICATE]),
@@ -215,6 +283,20 @@ def test_a_service_that_mishandles_writes_does_not_pass(states, shop, arguments,
 )
 def test_a_correct_store_passes(states, shop, promises):
     assert states(shop, WRITES, *promises) == {}
+
+
+def test_writes_are_compared_with_those_of_their_own_data_row(states):
+    arguments = {**WRITES, "ask": "POST /{{unique}}-{{words}}", "data": "words.csv"}
+    assert states(StoresALineForEachWord, arguments, LOSE, DUPLICATE) == {}
+
+
+def test_requests_to_one_address_stall_separately(states, tmp_path):
+    (tmp_path / "operations.csv").write_text("ask,body\nPOST /graphql,query\nPOST /graphql,mutation\n")
+    states(Shop, {"requests": "operations.csv"})
+    assert {request.recipient for request in states.evaluation.history.requests} == {
+        "POST /graphql #1",
+        "POST /graphql #2",
+    }
 
 
 def test_a_service_without_any_store_keeps_its_writes_through_a_fault_that_spares_its_replica(states):
@@ -248,6 +330,7 @@ ALL_PRICES = {"ask": "GET /{{item}}", "expect": "42", "data": "items.csv"}
         (OneReplicaStaysBroken, PRICE, {"answer again"}),
         (Prices, ALL_PRICES, set()),
         (DropsStaleConnections, PRICE, set()),
+        (ShedsLoad, ALL_PRICES, set()),
         (LimitsTheRate, ALL_PRICES, set()),
     ],
 )
