@@ -73,7 +73,7 @@ def describe_stored_writes(history: History) -> str:
     if history.keeps_writes_in_replicas:
         return f"{summarize_writes(history.writes)}, but they live only as long as their replicas"
     is_read_anew = any(write.was_read_by_new_replicas for write in history.writes)
-    return summarize_writes(history.writes) + " (also by new replicas)" * is_read_anew
+    return summarize_writes(history.writes, " (also by new replicas)" * is_read_anew)
 
 
 def describe_single_copies(history: History) -> str:
@@ -85,10 +85,10 @@ def describe_single_copies(history: History) -> str:
     return f"none of {visible_count} writes stored twice" + f"; {unseen_count} more cannot show it" * bool(unseen_count)
 
 
-def summarize_writes(writes: Sequence[WriteRecord]) -> str:
+def summarize_writes(writes: Sequence[WriteRecord], read_note: str = "") -> str:
     copies_per_write = [write.copy_count for write in writes if write.is_acknowledged]
     unacknowledged_stored_flags = [bool(write.copy_count) for write in writes if not write.is_acknowledged]
-    text = f"{sum(map(bool, copies_per_write))} of {len(copies_per_write)} acknowledged writes read back"
+    text = f"{sum(map(bool, copies_per_write))} of {len(copies_per_write)} acknowledged writes read back{read_note}"
     return text + (
         f", and {sum(unacknowledged_stored_flags)} of {len(unacknowledged_stored_flags)} unacknowledged ones stored"
         if unacknowledged_stored_flags

@@ -27,7 +27,7 @@ ARGUMENT_DESCRIPTIONS = {
     "during": "A sage-cluster operation to run meanwhile, such as 'restart --rolling'.",
     "environment": "Environment variables in shell syntax: MODE=fast TITLE='two words'.",
     "event": "An event in the cluster's journal, such as 'repair failed'.",
-    "expect": "Text that the output or response must contain; a number must match as a whole.",
+    "expect": "Text that the output or response must contain. Numbers match as a whole, words from their start.",
     "expect_upgraded": "The value of 'expect' for the version that a row upgrades to.",
     "expected": "The expected workers as 'host:port, host:port', or the expected configuration as YAML.",
     "faults": "The faults to choose from, joined by +.",

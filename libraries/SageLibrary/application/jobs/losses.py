@@ -46,12 +46,14 @@ class OutcomeCounts:
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
-        # A Trainable is the user's own actor, but Tune replaces it after a failure, so only Tune's report counts.
-        gcs_counts = (
-            {}
-            if _TUNE_FAILURE_PATTERN.search(output)
-            else next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
-        )
+        gcs_counts = next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
+        if _TUNE_FAILURE_PATTERN.search(output):
+            # A Trainable is the user's own actor, but Tune replaces it after a failure, and reports what that lost.
+            gcs_counts = {
+                key: {name: count for name, count in counts.items() if "." not in strip_locals_prefix(name)}
+                for key in ("finished", "failed", "interrupted", "raised")
+                if (counts := gcs_counts.get(key))
+            }
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
         finished_tasks, failed_tasks, dead_actors, restarted_actors, interrupted_tasks, tasks_that_raised, cancelled = (
             Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})

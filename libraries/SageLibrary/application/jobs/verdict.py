@@ -184,10 +184,9 @@ class JobRunChecker:
         if names and not baseline_counts.cancelled_tasks:
             return f"it cancelled calls of {format_short_list(names)}, and fewer finished than without faults"
         file_count, normal_count = run.shared_file_count, self.baseline.shared_file_count
-        has_failed_calls = bool(counts.failed_tasks - baseline_counts.failed_tasks)
         is_file_missing = file_count is not None and file_count < (normal_count or 0)
-        if has_failed_calls and is_file_missing and self.get_control_run().shared_file_count == normal_count:
-            return f"calls failed, and it left {file_count} files in $SHARED_DIR, against {normal_count} without faults"
+        if is_file_missing and self.get_control_run().shared_file_count == normal_count:
+            return f"it left {file_count} files in $SHARED_DIR, against {normal_count} without faults"
         return ""
 
     def _check_results(self, run: JobRun, differences: Sequence[str], *, is_loss_proven: bool) -> PromiseResult | None:

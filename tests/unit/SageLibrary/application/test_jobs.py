@@ -101,6 +101,14 @@ def test_a_number_matches_whole(text, is_there):
 
 
 @pytest.mark.parametrize(
+    ("text", "is_there"),
+    [*((text, True) for text in ("ok", "okay", "is_ok", "状态ok", r"a\nok", "\x1b[32mok")), ("broken pipe", False)],
+)
+def test_a_word_matches_from_its_beginning(text, is_there):
+    assert contains_text(text, "ok") is is_there
+
+
+@pytest.mark.parametrize(
     ("ended", "problem"),
     [
         (ProgramResult(3, "", "", results={"*.csv": {"a.csv": b"sum 42"}}), ""),

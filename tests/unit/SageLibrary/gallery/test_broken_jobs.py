@@ -101,6 +101,13 @@ def test_an_expected_text_that_is_only_quoted_shows_nothing(output, errors, stat
     assert checker.evaluate_run(faulted)[1].state == state
 
 
+def test_a_failed_tune_trial_hides_no_lost_task():
+    tally = {"finished": {"convert": 8}, "failed": {"convert": 1, "Trainer.step": 1}}
+    counts = OutcomeCounts.from_run("Trial task failed for trial a", [Event(0, "tally", "", tally)])
+    baseline = run(tally={"finished": {"convert": 9, "Trainer.step": 1}}).outcome_counts
+    assert list(counts.find_lost_work(baseline)) == ["1 call of convert"]
+
+
 @pytest.mark.parametrize(("row", "is_different"), [(b"ann,refund\n", True), (b"name,kind\n", False)])
 def test_a_repeated_row_is_not_taken_for_a_header(row, is_different):
     files = {"a.csv": b"ann,refund\n", "b.csv": b"name,kind\nbob,refund\n"}
