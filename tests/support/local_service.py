@@ -45,6 +45,9 @@ class Shop:
     def get(self, value):
         return self.read(value)
 
+    def list_replicas(self):
+        return set()
+
     def hit(self):
         self.is_faulty = self.was_hit = True
 
@@ -103,6 +106,7 @@ def run_row(shop, arguments, promises, tmp_path, monkeypatch, *, has_dependency=
         server.shop, server.lock = shop, threading.Lock()
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         deployment = MagicMock(is_upgraded=False, choose_endpoint=lambda *_: server.server_address, describe_status=str)
+        deployment.list_replica_processes, deployment.status.uses_autoscaling = shop.list_replicas, False
         deployment.replace_replicas = lambda: shop.start_replica() or ""
         deployment.await_replica_recovery = lambda _: Event(time.monotonic(), history.REPLICAS_RESTORED_EVENT, "", {})
         try:

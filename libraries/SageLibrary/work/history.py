@@ -265,7 +265,7 @@ def build_history(events: Sequence[Event]) -> History:
         start_times={event.details["work"]: event.at for event in events if event.name == "begun"},
         end_times={event.details["work"]: event.at for event in events if event.name == "over"},
         cpus_by_node=cpus_by_node,
-        driver_output=next((str(event.details["said"]) for event in events if event.name == "driver ended"), ""),
+        driver_output=str(details_by_event_name.get("driver ended", {}).get("said", "")),
         reproducing_test_row="    ".join(next((event.details["cells"] for event in events if event.name == "row"), ())),
         promise_phrases=next((tuple(event.details["promises"]) for event in events if event.name == "should"), ()),
         node_activity_times=tuple((event.node, event.at) for event in events if event.name == NODE_ACTIVITY_EVENT),

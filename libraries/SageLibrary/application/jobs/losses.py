@@ -42,7 +42,7 @@ class OutcomeCounts:
     """The task attempts whose process or node died, including those that Ray retried."""
     tasks_that_raised: Counter[str] = field(default_factory=Counter)
     """The failed tasks that ended with an exception, rather than with the death of their process or node."""
-    cancelled_tasks: Counter[str] = field(default_factory=Counter)
+    unfinished_tasks: Counter[str] = field(default_factory=Counter)
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
@@ -55,9 +55,17 @@ class OutcomeCounts:
                 if (counts := gcs_counts.get(key))
             }
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
-        finished_tasks, failed_tasks, dead_actors, restarted_actors, interrupted_tasks, tasks_that_raised, cancelled = (
+        (
+            finished_tasks,
+            failed_tasks,
+            dead_actors,
+            restarted_actors,
+            interrupted_tasks,
+            tasks_that_raised,
+            unfinished,
+        ) = (
             Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})
-            for key in ("finished", "failed", "dead", "restarted", "interrupted", "raised", "cancelled")
+            for key in ("finished", "failed", "dead", "restarted", "interrupted", "raised", "unfinished")
         )
         has_gcs_counts = any(event.name == "tally" for event in gcs_events)
         lost_blocks = len(_SKIPPED_BLOCK_PATTERN.findall(output))
@@ -71,7 +79,7 @@ class OutcomeCounts:
             restarted_actors,
             interrupted_tasks,
             tasks_that_raised,
-            cancelled,
+            unfinished,
         )
 
     def find_interrupted_tasks(self, baseline: OutcomeCounts) -> set[str]:
@@ -112,8 +120,8 @@ class OutcomeCounts:
         return set(extra_exception_counts & (baseline.finished_tasks - self.finished_tasks))
 
     def find_abandoned_tasks(self, baseline: OutcomeCounts) -> set[str]:
-        """Return the task functions that were cancelled, and finished less often than in ``baseline``."""
-        return set(self.cancelled_tasks & (baseline.finished_tasks - self.finished_tasks))
+        """Return the task functions that were left unfinished, and finished less often than in ``baseline``."""
+        return set(self.unfinished_tasks & (baseline.finished_tasks - self.finished_tasks))
 
     def find_tasks_with_varying_calls(self, baseline: OutcomeCounts) -> set[str]:
         """Return the task functions whose number of calls differs between this run and ``baseline``.

@@ -13,10 +13,11 @@ import io
 import json
 import re
 import zlib
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from pathlib import PurePosixPath
 from typing import Self
 
 MAX_EXCERPT_LENGTH = 80
@@ -39,6 +40,7 @@ class ResultContent:
     items: list[str]
     unit: str
     is_ordered: bool
+    items_by_file: Mapping[str, Counter[str]] = field(default_factory=dict)
 
     @classmethod
     def from_files(cls, pattern: str, files: Mapping[str, bytes], read_parquet: ParquetReader) -> Self:
@@ -68,7 +70,28 @@ class ResultContent:
             items += file_items[header in seen_headers :]
             seen_headers |= {header} & headers
             units.add(unit)
-        return cls(items, " or ".join(sorted(units)), not glob.has_magic(pattern))
+        items_by_file = {name: Counter(parsed[0]) for name, parsed in zip(files, parsed_files, strict=True)}
+        return cls(items, " or ".join(sorted(units)), not glob.has_magic(pattern), items_by_file)
+
+    def find_file_with_other_items(self, other: ResultContent) -> str:
+        """Return the name of a file whose content is in another file in ``other``, or "" if there is none.
+
+        Files whose names differ only in numbers are parts of one whole, and may divide it in any way. Only if they
+        have exchanged their whole contents is that reported.
+        """
+        ours, theirs = self.items_by_file, other.items_by_file
+        changed = [name for name in ours if ours[name] != theirs.get(name)] if ours.keys() == theirs.keys() else []
+        if all(theirs[name] in ours.values() for name in changed):
+            return next(iter(changed), "")
+
+        def mask_numbers(name: str) -> tuple[str, str]:
+            return PurePosixPath(name).parent.name, re.sub(r"[0-9a-f]*\d[0-9a-f]*", "0", PurePosixPath(name).name)
+
+        differences: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+        for name in changed:
+            differences[mask_numbers(name)].update(ours[name])
+            differences[mask_numbers(name)].subtract(theirs[name])
+        return next((name for name in changed if any(differences[mask_numbers(name)].values())), "")
 
     def describe_difference(self, other: ResultContent, *, ignore_order: bool = False) -> str:
         """Describe how ``other`` differs from this content. Return an empty string if they match."""

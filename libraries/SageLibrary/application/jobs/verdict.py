@@ -180,9 +180,12 @@ class JobRunChecker:
         if losses:
             return f"it lost {losses}; its output is as expected, but may not depend on that work"
         counts, baseline_counts = run.outcome_counts, self.baseline.outcome_counts
-        names = counts.find_abandoned_tasks(baseline_counts)
-        if names and not baseline_counts.cancelled_tasks:
-            return f"it cancelled calls of {format_short_list(names)}, and fewer finished than without faults"
+        if names := {
+            name
+            for name in counts.find_abandoned_tasks(baseline_counts)
+            if self.get_control_run().outcome_counts.finished_tasks[name] == baseline_counts.finished_tasks[name]
+        }:
+            return f"it cancelled or left calls of {format_short_list(names)}, and fewer finished than without faults"
         file_count, normal_count = run.shared_file_count, self.baseline.shared_file_count
         is_file_missing = file_count is not None and file_count < (normal_count or 0)
         if is_file_missing and self.get_control_run().shared_file_count == normal_count:
@@ -232,17 +235,33 @@ class JobRunChecker:
             return append_advice(f"{count} new lines of output may be the raylet's or the job's", RESULT_FILES_ADVICE)
         return ""
 
+    def _explain_misplaced_rows(self, run: JobRun) -> str:
+        """Return a message if equal results are in other files than in both runs without faults. Else return ""."""
+        for pattern, content in run.result_content_by_pattern.items():
+            normal_content = self.baseline.result_content_by_pattern[pattern]
+            if name := normal_content.find_file_with_other_items(content):
+                control_content = self.get_control_run().result_content_by_pattern[pattern]
+                if control_content.items_by_file == normal_content.items_by_file:
+                    message = f"'{pattern}' has the same {content.unit}, but {name} has others than without faults"
+                    return append_advice(message, "if that is harmless, write the results to one sorted file")
+        return ""
+
     def _explain_misplaced_text(self, run: JobRun) -> str:
         """Return why the expected text may not be the job's result, as when a warning quotes it. Else return ""."""
         expected, result, baseline = self.job.expected_text, run.program_result, self.baseline.program_result
-        if not expected or self.requires_baseline_comparison:
+        if self.requires_baseline_comparison:
+            return self._explain_misplaced_rows(run)
+        if not expected:
             return ""
-        normal_lines = [
-            line for line in (baseline.output + baseline.errors).splitlines() if contains_text(line, expected)
-        ]
-        normal_forms = set(map(_mask_numbers, normal_lines))
-        lines = [line for line in (result.output + result.errors).splitlines() if _mask_numbers(line) in normal_forms]
-        if lines and not any(contains_text(line, expected) for line in lines):
+        all_normal_lines = (baseline.errors + baseline.output).splitlines()
+        forms = {_mask_numbers(line) for line in all_normal_lines if contains_text(line, expected)}
+        normal_lines, lines = (
+            [line for line in (one.errors + one.output).splitlines() if _mask_numbers(line) in forms]
+            for one in (baseline, result)
+        )
+        # A running count passes the expected number on its way to a wrong one.
+        deciding_lines = lines[-1:] if normal_lines and contains_text(normal_lines[-1], expected) else lines
+        if lines and not any(contains_text(line, expected) for line in deciding_lines):
             return append_advice(f"it printed '{lines[-1]}', and '{expected}' only elsewhere", RESULT_FILES_ADVICE)
         if contains_text(baseline.output, expected) and not contains_text(result.output, expected):
             return append_advice(

@@ -97,7 +97,8 @@ class GcsReader:
         """Count the application's finished and failed tasks, and its dead and restarted actors, by name.
 
         In the result, ``raised`` counts the tasks that failed because their code raised an exception. ``interrupted``
-        counts the task attempts whose process or node died, even if Ray then retried them.
+        counts the task attempts whose process or node died, even if Ray then retried them. ``unfinished`` counts the
+        tasks that were cancelled, or had not ended with the job.
         """
         actors = [
             actor_data
@@ -106,20 +107,22 @@ class GcsReader:
         ]
         actor_ids = {b"", *(actor_data.actor_id for actor_data in actors)}
         counts_by_outcome: dict[str, Counter[str]] = {
-            key: Counter() for key in ("finished", "failed", "raised", "cancelled", "dead", "restarted")
+            key: Counter() for key in ("finished", "failed", "raised", "unfinished", "dead", "restarted")
         }
         attempts = self._list_task_attempts()
         orphan_ids = self._find_orphans(attempts)
         for task in self._select_last_attempts(attempts):
             name, state = task.task_info.func_or_class_name, self._get_task_state(task).lower()
             error_type = task.state_updates.error_info.error_type
+            if state in {"pending", "running"} or error_type == self._common_pb2.TASK_CANCELLED:
+                state = "unfinished"
             if (
                 task.task_info.actor_id in actor_ids
                 and state in counts_by_outcome
                 and not (state == "failed" and task.task_id in orphan_ids)
                 and not INTERNAL_METHOD_PATTERN.match(name)
             ):
-                counts_by_outcome["cancelled" if error_type == self._common_pb2.TASK_CANCELLED else state][name] += 1
+                counts_by_outcome[state][name] += 1
                 counts_by_outcome["raised"][name] += error_type == self._common_pb2.TASK_EXECUTION_EXCEPTION
         for actor in actors:
             death_cause = actor.death_cause.actor_died_error_context

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from http import HTTPStatus
@@ -11,6 +12,7 @@ from itertools import chain, count
 from sage_cli.waiting import Deadline, poll
 from SageLibrary.application.services.probe import Endpoint, Probe, Response
 from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.services.request_template import RequestTemplate
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.history import FinalCheck
 from SageLibrary.work.recovery import has_too_many_failures
@@ -32,7 +34,7 @@ class AnswerChecker:
 
     def __init__(self, request_mix: RequestMix, endpoint: Endpoint, *, is_upgraded: bool = False) -> None:
         self._request_mix, self._endpoint, self._is_upgraded = request_mix, endpoint, is_upgraded
-        self._failed_probes: list[Probe] = []
+        self._failed_probes: list[tuple[RequestTemplate, Probe]] = []
         self._is_rate_limited = self._has_wrong_answer = False
 
     def check(self, timeout_seconds: float, *, is_after_fault: bool) -> FinalCheck:
@@ -52,24 +54,27 @@ class AnswerChecker:
         templates = self._request_mix.templates
         counts_before = [template.probe_count for template in templates]
         result = FinalCheck(data_rows=sum(template.data_row_count for template in templates))
-        first_try_problems, latencies = list[str](), list[float]()
-        for probe in chain(self._failed_probes, self._generate_probes(rounds)):
+        first_tries: dict[RequestTemplate, list[str]] = defaultdict(list)
+        latencies = []
+        for template, probe in chain(self._failed_probes, self._generate_probes(rounds)):
             start_time, responses = time.monotonic(), self._send_with_retries(probe)
             latencies.append(time.monotonic() - start_time)
             problems = [probe.describe_response_problem(one, is_upgraded=self._is_upgraded) for one in responses]
-            first_try_problems += filter(None, problems[:1])
+            first_tries[template].append(problems[0])
             if problems[-1]:
-                self._failed_probes = [probe]  # the next series may not get as far as this data row
+                self._failed_probes = [(template, probe)]  # the next series may not get as far as this data row
                 self._has_wrong_answer = responses[-1].status == probe.expected_status
                 result = replace(result, problem=problems[-1], has_timed_out=responses[-1].has_timed_out)
                 break
-        failed_count = len(first_try_problems)
-        if is_strict and not result.problem and has_too_many_failures(failed_count, len(latencies)):
-            result = replace(result, problem=f"{first_try_problems[-1]} ({failed_count} of {len(latencies)} requests)")
+        all_first_tries = list(chain.from_iterable(first_tries.values()))
+        for tries in (all_first_tries, *first_tries.values()):  # sound requests must not hide a broken kind
+            failures = list(filter(None, tries))
+            if is_strict and not result.problem and has_too_many_failures(len(failures), len(tries)):
+                result = replace(result, problem=f"{failures[-1]} ({len(failures)} of {len(tries)} requests)")
         return replace(
             result,
             asked=len(latencies),
-            answered=len(latencies) - failed_count,
+            answered=all_first_tries.count(""),
             fastest_seconds=min(latencies),
             sent_data_rows=sum(
                 min(template.probe_count - before, template.data_row_count)
@@ -77,14 +82,14 @@ class AnswerChecker:
             ),
         )
 
-    def _generate_probes(self, rounds: int) -> Iterator[Probe]:
+    def _generate_probes(self, rounds: int) -> Iterator[tuple[RequestTemplate, Probe]]:
         """Yield every request ``rounds`` times, and once for each data row. Only the first round has no time limit."""
         deadline = Deadline(scale_seconds(MAX_SERIES_SECONDS))
         for number in count():
             due = [one for one in self._request_mix.templates if number < max(rounds, one.data_row_count)]
             if not due or (number and deadline.has_expired()):
                 return
-            yield from (template.next_probe() for template in due)
+            yield from ((template, template.next_probe()) for template in due)
 
     def _send_with_retries(self, probe: Probe) -> list[Response]:
         responses = [self._send(probe)]

@@ -39,7 +39,12 @@ from SageLibrary.application.staging import (
     start_gcs_monitor,
 )
 from SageLibrary.context import Context
-from SageLibrary.ray_processes import kill_replicas, list_ray_worker_titles, list_replica_deployment_names
+from SageLibrary.ray_processes import (
+    find_application_processes,
+    kill_replicas,
+    list_ray_worker_titles,
+    list_replica_deployment_names,
+)
 from SageLibrary.redaction import redact
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work import history
@@ -232,6 +237,15 @@ class ServiceDeployment:
                 )
             self._driver.poll_progress(scale_seconds(2 * POLL_SECONDS), len(self._driver_progress.output))
         return False
+
+    def list_replica_processes(self) -> set[tuple[str, str]]:
+        """Return the node and the pid of each replica."""
+        return {
+            (node.name, pid)
+            for node in list_cluster_nodes(self._context)
+            for pid, title in find_application_processes(node).items()
+            if title.startswith("ServeReplica")
+        }
 
     def await_replica_recovery(self, timeout_seconds: float) -> Event:
         if not self.await_replicas(timeout_seconds):

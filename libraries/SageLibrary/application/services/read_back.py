@@ -66,7 +66,8 @@ class _TrialWrite:
     is_settled: bool = False
     has_grown: bool = False
     """Whether the write has gained a kind of record since the last fault began: an event, or an altered copy."""
-    was_readable_before_fault: bool = True
+    copy_count: int = 1
+    copy_count_before_fault: int = 1
 
     def reread(self, endpoint: Endpoint, *, is_before_fault: bool) -> None:
         response = self.read_request.send(endpoint)
@@ -77,8 +78,9 @@ class _TrialWrite:
         self.has_grown = not is_before_fault and (self.has_grown or self.record_format != old_format)
         records = self.record_format.select_records(mentions)
         self.records = replace(self.records, latest=records)
+        self.copy_count = self.record_format.count_copies(mentions, _describe_data(self.write_request)) or 0
         if is_before_fault:
-            self.was_readable_before_fault = bool(records)
+            self.copy_count_before_fault = self.copy_count
             if records and not self.is_settled:
                 self.records, self.is_settled = replace(self.records, settled=records), True
 
@@ -149,7 +151,7 @@ class WriteVerifier:
 
     def _find_vanished_trial_writes(self) -> list[_TrialWrite]:
         trials = chain.from_iterable(self._trials.values())
-        return [trial for trial in trials if trial.was_readable_before_fault and not trial.records.latest]
+        return [trial for trial in trials if trial.copy_count_before_fault and not trial.copy_count]
 
     def _turn_oddities_into_doubts(self, write: SentWrite, event: Event) -> None:
         details = event.details
@@ -163,6 +165,12 @@ class WriteVerifier:
             details["loss_doubt"] = (
                 f"{len(vanished)} older writes, such as {vanished[0].write_request.unique_value}, "
                 "were readable before the fault and are gone"
+            )
+        trials = chain.from_iterable(self._trials.values())
+        if copied := [trial for trial in trials if trial.copy_count > max(1, trial.copy_count_before_fault)]:
+            details["duplicate_doubt"] = (
+                f"{len(copied)} older writes, such as {copied[0].write_request.unique_value}, "
+                "have gained a copy since the fault"
             )
 
     def _read_back_writes(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> dict[str, Event]:

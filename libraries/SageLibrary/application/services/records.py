@@ -170,8 +170,14 @@ class RecordFormat:
         return math.ceil(max(count_by_kind.values(), default=0) / self.lookalike_count)
 
     def select_records(self, mentions: Sequence[Mention]) -> list[Mention]:
-        """Return the mentions that are records."""
-        echo_fields = self.echo_fields
+        """Return the mentions that are records. A whole record may have moved, as into a new version's envelope."""
+        echo_fields, sample = self.echo_fields, self.sample
+        if len(sample.filled_keys) > 1 and not echo_fields and all(one.place != sample.place for one in mentions):
+            return [
+                mention
+                for mention in mentions
+                if mention.place[1] == sample.place[1] and mention.filled_keys >= sample.filled_keys
+            ]
         return [
             mention
             for mention in mentions

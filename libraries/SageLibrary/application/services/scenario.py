@@ -46,6 +46,8 @@ from SageLibrary.work.writes import WRITE_PROMISE_PHRASES
 RECONNECT_TIMEOUT_SECONDS = 60.0
 """How long a service with all its replicas may take to answer again, unless the test allows a longer stall."""
 WORK_SAMPLE_SECONDS = 1.0
+REPLICA_WATCH_SECONDS = 10.0
+DYING_REPLICAS_MESSAGE = "they came back, but keep dying; see their output"
 
 
 @dataclass(frozen=True)
@@ -79,6 +81,7 @@ class ServiceScenario:
         self._is_disturbed = bool(self.targets or upgrade)
         self._checks_writes = any(promise.phrase in WRITE_PROMISE_PHRASES for promise in promises)
         self._recovery_deadline: Deadline | None = None
+        self._recovered_replicas: set[tuple[str, str]] = set()
 
     def run(self, baseline: history.History | None) -> WorkloadEvaluation:
         """Inject and heal the row's faults under traffic, and return the evaluation of the recorded history."""
@@ -135,6 +138,7 @@ class ServiceScenario:
             self._deployment.await_replica_recovery(_choose_timeout(REPLICA_RECOVERY_TIMEOUT_SECONDS, recovery_limits))
         )
         if self._deployment.is_running:
+            self._recovered_replicas = self._deployment.list_replica_processes()
             # Serve's status shows neither a dead connection to a database nor a handle to a dead actor.
             stall_limits = (promise.max_stall_duration for promise in self._promises)
             start_time, self._recovery_deadline = (
@@ -160,12 +164,31 @@ class ServiceScenario:
             seconds = max(self._recovery_deadline.remaining_seconds(), scale_seconds(FIRST_RESPONSE_TIMEOUT_SECONDS))
             final_check = checker.check(seconds, is_after_fault=self._is_disturbed)
             self._record_event(history.FINAL_CHECK_EVENT, result=asdict(final_check))
+            if self._is_disturbed and not self._deployment.status.uses_autoscaling and self._do_replicas_keep_dying():
+                self._record_event(history.REPLICAS_MISSING_EVENT)
+                self._record_event("driver ended", "head", said=DYING_REPLICAS_MESSAGE)
         self._run_check(self._row.check_after_recovery, AFTER_RECOVERY_LABEL)
         may_have_cached_writes = self._traffic.writes and (self._is_disturbed or self._context.dependencies)
         if self._recovery_deadline and self._checks_writes and may_have_cached_writes:
             # A service may store a write after acknowledging it; killing it sooner would be a fault of our own.
             time.sleep(grace_period.remaining_seconds())
             self._read_writes_through_new_replicas()
+
+    def _do_replicas_keep_dying(self) -> bool:
+        """Return whether a replica has ended since the recovery, and another ends after the next recovery."""
+        deployment = self._deployment
+        if self._recovered_replicas <= deployment.list_replica_processes():
+            return False
+        if not deployment.await_replicas(scale_seconds(REPLICA_RECOVERY_TIMEOUT_SECONDS)):
+            return True
+        replicas, deadline = deployment.list_replica_processes(), Deadline(scale_seconds(REPLICA_WATCH_SECONDS))
+        return bool(
+            poll(
+                lambda: replicas - deployment.list_replica_processes(),
+                deadline,
+                interval_seconds=scale_seconds(POLL_SECONDS),
+            )
+        )
 
     def _read_writes_through_new_replicas(self) -> None:
         self._service.write_verifier.reread_trial_writes(self._endpoint)

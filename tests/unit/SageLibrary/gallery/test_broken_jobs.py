@@ -74,8 +74,8 @@ RETRIED = {"finished": {"convert": 9}, "failed": {"convert": 1}}
     [
         pytest.param(run(tally=RETRIED), "held", id="repeats a failed call"),
         pytest.param(run(tally=RETRIED, shared_files=8), "not shown", id="repeats the wrong call"),
-        pytest.param(run(tally={"finished": {"convert": 8}, "cancelled": {"convert": 1}}), "not shown", id="cancels"),
-        pytest.param(run(tally={"finished": {"convert": 9}, "cancelled": {"convert": 1}}), "held", id="speculates"),
+        pytest.param(run(tally={"finished": {"convert": 8}, "unfinished": {"convert": 1}}), "not shown", id="cancels"),
+        pytest.param(run(tally={"finished": {"convert": 9}, "unfinished": {"convert": 1}}), "held", id="speculates"),
         pytest.param(run(tally=LOST), "broken", id="swallows a lost task"),
         pytest.param(
             run(tally={**LOST, "finished": {"convert": 8, "by_hand": 1}}), "not shown", id="does it otherwise"
@@ -90,6 +90,7 @@ def test_an_expected_text_does_not_vouch_for_all_work(faulted, state):
     ("output", "errors", "state"),
     [
         ("expected total 276, got 20\ntotal 20", "", "not shown"),
+        ("total 276\ntotal 300", "", "not shown"),
         ("gave up", "expected total 276", "not shown"),
         ("total 20\ntotal 276", "", "held"),
         ("resumed; total 276", "", "held"),
@@ -99,6 +100,25 @@ def test_an_expected_text_that_is_only_quoted_shows_nothing(output, errors, stat
     checker = replace(make_checker([], expect="total 276"), baseline=run("total 276"))
     faulted = replace(run(), program_result=ProgramResult(0, output, errors, 10))
     assert checker.evaluate_run(faulted)[1].state == state
+
+
+@pytest.mark.parametrize(
+    ("names", "contents", "state"),
+    [
+        (("ann", "bob"), ("3", "1\n2"), "not shown"),
+        (("ann", "bob"), ("1", "2\n3"), "not shown"),
+        (("day=1/part", "day=2/part"), ("1", "2\n3"), "not shown"),
+        (("part-1", "part-2"), ("1", "2\n3"), "held"),
+    ],
+)
+def test_rows_must_stay_in_their_files_unless_those_are_parts(names, contents, state):
+    def write(texts):
+        files = {name: text.encode() for name, text in zip(names, texts, strict=True)}
+        return replace(run(), result_content_by_pattern={"out.txt": ResultContent.from_files("*", files, list)})
+
+    normal = write(("1\n2", "3"))
+    checker = replace(make_checker([], rows=""), baseline=normal, get_control_run=lambda: normal)
+    assert checker.evaluate_run(write(contents))[1].state == state
 
 
 def test_a_failed_tune_trial_hides_no_lost_task():

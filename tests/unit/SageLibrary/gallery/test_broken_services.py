@@ -105,6 +105,17 @@ class DropsOlderWrites(Shop):
         del self.store[:2]
 
 
+class CopiesOlderWrites(Shop):
+    def hit(self):
+        self.store += self.store[:2]
+
+
+class MovesToAnEnvelope(Shop):
+    def read(self, value):
+        records = super().read(value)[1]
+        return 200, {"orders": records, "next": None} if self.was_hit else records
+
+
 class IncrementsTwice(Shop):
     field = "quantity"
 
@@ -197,6 +208,29 @@ class OneReplicaStaysBroken(Prices):
         return (500, "") if self.was_hit and self.request_count % 3 == 0 else (200, 42)
 
 
+class OneRareRequestStaysBroken(Prices):
+    checkouts = 0
+
+    def get(self, value):
+        self.checkouts += value == "checkout"
+        return (500, "") if self.was_hit and value == "checkout" and self.checkouts % 3 == 0 else (200, 42)
+
+
+class ReplicasKeepDying(Prices):
+    pids = itertools.count()
+
+    def list_replicas(self):
+        return {next(self.pids)}
+
+
+class LosesOneMoreReplica(Prices):
+    listings = 0
+
+    def list_replicas(self):
+        self.listings += 1
+        return {self.listings == 1}
+
+
 class DropsStaleConnections(Prices):
     failures = None
 
@@ -225,6 +259,7 @@ class LimitsTheRate(Prices):
 def states(tmp_path, monkeypatch):
     """Return a function that runs a row, and returns the promises that did not hold."""
     (tmp_path / "items.csv").write_text("item\n" + "\n".join(map(str, range(301))))
+    (tmp_path / "shop.csv").write_text("ask,weight\nGET /checkout,1\n" + "".join(f"GET /{one},99\n" for one in "abcde"))
     (tmp_path / "words.csv").write_text("words\ntea\ntea-milk\nfailure")
     (tmp_path / "one-by-id.csv").write_text(
         "ask,read_back\n" + "".join(f"{one['ask']},{one['read_back']}\n" for one in (WRITES, BY_ID))
@@ -258,6 +293,7 @@ def states(tmp_path, monkeypatch):
         (StoresOnlyAMarker, WRITES, LOSE, "not shown"),
         (LeavesItPending, WRITES, LOSE, "not shown"),
         (DropsOlderWrites, WRITES, LOSE, "not shown"),
+        (CopiesOlderWrites, WRITES, DUPLICATE, "not shown"),
         (IncrementsTwice, WRITES, DUPLICATE, "not shown"),
         (MarksItsRetry, WRITES, "show no duplicate", "not shown"),
         (Shop, {"requests": "one-by-id.csv"}, DUPLICATE, "not shown"),
@@ -272,6 +308,7 @@ def test_a_service_that_mishandles_writes_does_not_pass(states, shop, arguments,
     [
         (Shop, [LOSE, DUPLICATE]),
         (AddsAnInvoice, [LOSE, DUPLICATE]),
+        (MovesToAnEnvelope, [LOSE, DUPLICATE]),
         (CountsItsAttempts, [LOSE, DUPLICATE]),
         (KeepsDoubleEntries, [LOSE, DUPLICATE]),
         (EchoesTheQuery, [LOSE, DUPLICATE]),
@@ -328,6 +365,9 @@ ALL_PRICES = {"ask": "GET /{{item}}", "expect": "42", "data": "items.csv"}
         (ForgetsOnePrice, ALL_PRICES, {"answer again"}),
         (NeverReconnects, PRICE, {"answer again"}),
         (OneReplicaStaysBroken, PRICE, {"answer again"}),
+        (OneRareRequestStaysBroken, {"requests": "shop.csv"}, {"answer again"}),
+        (ReplicasKeepDying, PRICE, {"replicas return"}),
+        (LosesOneMoreReplica, PRICE, set()),
         (Prices, ALL_PRICES, set()),
         (DropsStaleConnections, PRICE, set()),
         (ShedsLoad, ALL_PRICES, set()),
