@@ -4,6 +4,7 @@
 fix:
   # Applications
   ApplicationError: Correct the application or its row; the report shows the end of its output.
+  DeadlineError: Run the test again on an idle machine. If it is still late, see the evidence that it names, or allow more time.
   YamlError: Correct the file at the line that the message names.
   WrongResultError: Follow the advice in the message, and compare the files of both runs in results/jobs.
   NoSuchNodeError: Correct the target, or start the application and declare its workers first.

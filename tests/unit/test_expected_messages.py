@@ -36,6 +36,7 @@ ASSEMBLED_AT_RUN_TIME = {
     "runs again with",
     "then put it into the configuration",
     "then take it out of the",
+    "this row failed in",
     "was not using the dependency files",
 }
 

@@ -151,6 +151,7 @@ class ServiceDeployment:
             gcs_monitor.stop()
 
     def deploy(self) -> None:
+        """Deploy the service, and wait for its first correct answers. Raises ApplicationError or InconclusiveError."""
         self.shut_down()
         ensure_cluster_ready(self._context)
         self.is_upgraded = False
@@ -213,6 +214,7 @@ class ServiceDeployment:
         """Wait until all replicas are running. Return whether that happened within ``timeout_seconds``.
 
         Serve is slow to notice a lost replica, so the processes on the nodes are checked in addition to Serve's status.
+        Raises InconclusiveError if ``gcs_monitor`` shows that the service does not fit the lab.
         """
         deadline = Deadline(timeout_seconds)
         while self._driver:
