@@ -12,6 +12,7 @@ SHOW_NO_DUPLICATE_PHRASE = "show no duplicate"
 """Like ``duplicate no write``, but it also holds if the read cannot show duplicates."""
 WRITE_PROMISE_PHRASES = (LOSE_NO_WRITE_PHRASE, DUPLICATE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE)
 DUPLICATE_READ_BACK_ADVICE = "read back a list, or a search for {{unique}}, that has one record per write"
+DOUBT_ADVICE = "if that is harmless, let read_back= return only what the write must store"
 DURABILITY_ADVICE = "acknowledge a write only after it is committed to durable storage"
 IDEMPOTENCY_ADVICE = (
     "make the write idempotent, for example with a unique key: an attempt that timed out may have succeeded"
@@ -46,7 +47,13 @@ def explain_why_unverifiable(history: History, phrase: str) -> str:
     for write in history.writes:
         if write.copy_count is None and (phrase != LOSE_NO_WRITE_PHRASE or write.is_acknowledged):
             return f"cannot be checked: reading a write back ended with {write.error}"
-    if phrase == DUPLICATE_NO_WRITE_PHRASE and (blind_spot := _find_duplicate_blind_spot(history)):
+    is_about_loss = phrase == LOSE_NO_WRITE_PHRASE
+    doubts = [write.loss_doubt if is_about_loss else write.duplicate_doubt for write in history.writes]
+    if doubts := list(dict.fromkeys(filter(None, doubts))):
+        others = f", and {len(doubts) - 1} more differ" * (len(doubts) > 1)
+        return f"is in doubt: {doubts[0]}{others}; {DOUBT_ADVICE}"
+    blind_spot = next((write.duplicate_blind_spot for write in history.writes if write.duplicate_blind_spot), "")
+    if phrase == DUPLICATE_NO_WRITE_PHRASE and blind_spot:
         return f"cannot be checked: {blind_spot}; {DUPLICATE_READ_BACK_ADVICE}"
     sent_writes = [*(write.request for write in history.writes), *(one for one in history.requests if one.is_write)]
     for fault in history.faults:
@@ -66,7 +73,7 @@ def describe_stored_writes(history: History) -> str:
     if history.keeps_writes_in_replicas:
         return f"{summarize_writes(history.writes)}, but they live only as long as their replicas"
     is_read_anew = any(write.was_read_by_new_replicas for write in history.writes)
-    return summarize_writes(history.writes) + " (also by new replicas)" * is_read_anew
+    return summarize_writes(history.writes, " (also by new replicas)" * is_read_anew)
 
 
 def describe_single_copies(history: History) -> str:
@@ -78,10 +85,10 @@ def describe_single_copies(history: History) -> str:
     return f"none of {visible_count} writes stored twice" + f"; {unseen_count} more cannot show it" * bool(unseen_count)
 
 
-def summarize_writes(writes: Sequence[WriteRecord]) -> str:
+def summarize_writes(writes: Sequence[WriteRecord], read_note: str = "") -> str:
     copies_per_write = [write.copy_count for write in writes if write.is_acknowledged]
     unacknowledged_stored_flags = [bool(write.copy_count) for write in writes if not write.is_acknowledged]
-    text = f"{sum(map(bool, copies_per_write))} of {len(copies_per_write)} acknowledged writes read back"
+    text = f"{sum(map(bool, copies_per_write))} of {len(copies_per_write)} acknowledged writes read back{read_note}"
     return text + (
         f", and {sum(unacknowledged_stored_flags)} of {len(unacknowledged_stored_flags)} unacknowledged ones stored"
         if unacknowledged_stored_flags

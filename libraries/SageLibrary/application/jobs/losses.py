@@ -42,19 +42,30 @@ class OutcomeCounts:
     """The task attempts whose process or node died, including those that Ray retried."""
     tasks_that_raised: Counter[str] = field(default_factory=Counter)
     """The failed tasks that ended with an exception, rather than with the death of their process or node."""
+    unfinished_tasks: Counter[str] = field(default_factory=Counter)
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
-        # A Trainable is the user's own actor, but Tune replaces it after a failure, so only Tune's report counts.
-        gcs_counts = (
-            {}
-            if _TUNE_FAILURE_PATTERN.search(output)
-            else next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
-        )
+        gcs_counts = next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
+        if _TUNE_FAILURE_PATTERN.search(output):
+            # A Trainable is the user's own actor, but Tune replaces it after a failure, and reports what that lost.
+            gcs_counts = {
+                key: {name: count for name, count in counts.items() if "." not in strip_locals_prefix(name)}
+                for key in ("finished", "failed", "interrupted", "raised")
+                if (counts := gcs_counts.get(key))
+            }
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
-        finished_tasks, failed_tasks, dead_actors, restarted_actors, interrupted_tasks, tasks_that_raised = (
+        (
+            finished_tasks,
+            failed_tasks,
+            dead_actors,
+            restarted_actors,
+            interrupted_tasks,
+            tasks_that_raised,
+            unfinished,
+        ) = (
             Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})
-            for key in ("finished", "failed", "dead", "restarted", "interrupted", "raised")
+            for key in ("finished", "failed", "dead", "restarted", "interrupted", "raised", "unfinished")
         )
         has_gcs_counts = any(event.name == "tally" for event in gcs_events)
         lost_blocks = len(_SKIPPED_BLOCK_PATTERN.findall(output))
@@ -68,6 +79,7 @@ class OutcomeCounts:
             restarted_actors,
             interrupted_tasks,
             tasks_that_raised,
+            unfinished,
         )
 
     def find_interrupted_tasks(self, baseline: OutcomeCounts) -> set[str]:
@@ -106,6 +118,10 @@ class OutcomeCounts:
         """
         extra_exception_counts = self._count_expected_exceptions(baseline) - baseline.tasks_that_raised
         return set(extra_exception_counts & (baseline.finished_tasks - self.finished_tasks))
+
+    def find_abandoned_tasks(self, baseline: OutcomeCounts) -> set[str]:
+        """Return the task functions that were left unfinished, and finished less often than in ``baseline``."""
+        return set(self.unfinished_tasks & (baseline.finished_tasks - self.finished_tasks))
 
     def find_tasks_with_varying_calls(self, baseline: OutcomeCounts) -> set[str]:
         """Return the task functions whose number of calls differs between this run and ``baseline``.

@@ -93,11 +93,19 @@ def test_a_directory_that_is_too_large_names_its_largest_file(project, monkeypat
 
 @pytest.mark.parametrize(
     ("text", "is_there"),
-    [*((text, True) for text in ("42", "is 42.", '{"a":42}', "42.0", "答案42", "item-42")),
-     *((text, False) for text in ("142", "421", "42.5", "0.42", "-42", "is -42", ""))],
+    [*((text, True) for text in ("42", "is 42.", '{"a":42}', "42.0", "答案42", "item-42", "42,100", "[42,100]")),
+     *((text, False) for text in ("142", "421", "42.5", "0.42", "-42", "is -42", "", "$42,000.50"))],
 )  # fmt: skip
 def test_a_number_matches_whole(text, is_there):
     assert contains_text(text, "42") is is_there
+
+
+@pytest.mark.parametrize(
+    ("text", "is_there"),
+    [*((text, True) for text in ("ok", "okay", "is_ok", "状态ok", r"a\nok", "\x1b[32mok")), ("broken pipe", False)],
+)
+def test_a_word_matches_from_its_beginning(text, is_there):
+    assert contains_text(text, "ok") is is_there
 
 
 @pytest.mark.parametrize(
