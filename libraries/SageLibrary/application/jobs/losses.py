@@ -119,6 +119,12 @@ class OutcomeCounts:
         extra_exception_counts = self._count_expected_exceptions(baseline) - baseline.tasks_that_raised
         return set(extra_exception_counts & (baseline.finished_tasks - self.finished_tasks))
 
+    def find_unexplained_shortfalls(self, baseline: OutcomeCounts) -> set[str]:
+        """Return the task functions with lost calls that also lack more calls than have failed."""
+        return set(
+            self._count_lost_calls(baseline) & (baseline.finished_tasks - self.finished_tasks - self.failed_tasks)
+        )
+
     def find_abandoned_tasks(self, baseline: OutcomeCounts) -> set[str]:
         """Return the task functions that were left unfinished, and finished less often than in ``baseline``."""
         return set(self.unfinished_tasks & (baseline.finished_tasks - self.finished_tasks))
@@ -171,7 +177,8 @@ class OutcomeCounts:
 
     def _get_advice_for_lost_calls(self, name: str) -> str:
         if (class_name := name.rpartition(".")[0]) in {*self.dead_actors, *self.restarted_actors}:
-            return describe_lost_actors([class_name])
+            was_restarted = class_name in self.restarted_actors
+            return describe_lost_actors([class_name]) + ", and wait for its calls before the job ends" * was_restarted
         # When a task or actor dies, the tasks that depend on it fail with an exception.
         return UNRETRIED_EXCEPTION_ADVICE if self.failed_tasks == self.tasks_that_raised else LOST_TASK_ADVICE
 

@@ -288,6 +288,14 @@ class JobRunChecker:
         """
         baseline_counts = self.baseline.outcome_counts
         lost_work = run.outcome_counts.find_lost_work(baseline_counts)
+        varying_names = {  # such as a heartbeat, whose calls depend on time
+            name
+            for name in run.outcome_counts.find_unexplained_shortfalls(baseline_counts)
+            if self.get_control_run().outcome_counts.finished_tasks[name] != baseline_counts.finished_tasks[name]
+        }
+        if varying_names and len(lost_work) == len(varying_names) and not self.job.result_file_patterns:
+            problem = f"calls of {format_short_list(varying_names)} failed, and their number varies without faults too"
+            raise InconclusiveError(append_advice(problem, RESULT_FILES_ADVICE))
         if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed_tasks):
             control_counts = self.get_control_run().outcome_counts
             if control_run_differences := (

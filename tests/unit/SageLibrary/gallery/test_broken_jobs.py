@@ -121,6 +121,13 @@ def test_rows_must_stay_in_their_files_unless_those_are_parts(names, contents, s
     assert checker.evaluate_run(write(contents))[1].state == state
 
 
+@pytest.mark.parametrize(("calls_in_control_run", "state"), [(9, "broken"), (8, "not shown")])
+def test_fewer_calls_prove_a_loss_only_if_their_number_is_steady(calls_in_control_run, state):
+    control_run = run(tally={"finished": {"convert": calls_in_control_run}})
+    checker = replace(make_checker([]), get_control_run=lambda: control_run)
+    assert checker.evaluate_run(run(tally={**LOST, "finished": {"convert": 4}}))[0].state == state
+
+
 def test_a_failed_tune_trial_hides_no_lost_task():
     tally = {"finished": {"convert": 8}, "failed": {"convert": 1, "Trainer.step": 1}}
     counts = OutcomeCounts.from_run("Trial task failed for trial a", [Event(0, "tally", "", tally)])
