@@ -15,8 +15,9 @@ Test Tags         upgrade    orchestration    destructive
 
 
 *** Variables ***
-${ENVIRONMENTS}    /home/sage/.sage/environments
-${SHOP}            ${OUTPUT DIR}/managed-shop
+${ENVIRONMENTS}     /home/sage/.sage/environments
+${SHOP}             ${OUTPUT DIR}/managed-shop
+${NEEDS_OLD_RAY}    assert ray.__version__ < '2.56', 'made for an older Ray'
 
 
 *** Test Cases ***
@@ -41,28 +42,23 @@ Repaired And New Workers Get The Cluster's Python And Ray Versions
     And Command Should Exit With    0    --wait 60 scale remove new-worker
 
 Service Still Responds After Both Failed And Successful Upgrades
-    Given Add The Example Service To The Configuration
-    ...    import ray; assert ray.__version__ < "2.56", "made for an older Ray"
+    [Documentation]    The first upgrade fails for the service, and the second for a job, just after its start.
+    Given Add The Example Service To The Configuration    import ray; ${NEEDS_OLD_RAY}
+    And Add A Job To The Configuration    pass
     And Start The Cluster With The Given Python And Ray Versions    3.10    2.55
     When Configure Python And Ray Versions    3.13    2.61
     And Restart The Cluster
     Then The Operation Should Fail    made for an older Ray    runs again with Python 3.10
-    And Python And Ray Versions Should Be    3.10    2.55    @{NODES}
-    And Example Service Should Respond
+    And Work Should Run With Python And Ray Versions    3.10    2.55
     When Add The Example Service To The Configuration    ${EMPTY}
+    And Add A Job To The Configuration    ${NEEDS_OLD_RAY}
+    And Restart The Cluster
+    Then The Operation Should Fail    job ingest    runs again with Python 3.10
+    And Work Should Run With Python And Ray Versions    3.10    2.55
+    When Add A Job To The Configuration    pass
     And Restart The Cluster
     Then The Operation Should Succeed
-    And Python And Ray Versions Should Be    3.13    2.61    @{NODES}
-    And Example Service Should Respond
-
-Upgrade Is Undone If A Job Fails Soon After Its Start
-    Given Configure    work.jobs.ingest
-    ...    python -c "import ray, time; ray.init(); assert ray.__version__ < '2.56', 'too new'; time.sleep(9999)"
-    And Start The Cluster With The Given Python And Ray Versions    3.10    2.55
-    When Configure Python And Ray Versions    3.13    2.61
-    And Restart The Cluster
-    Then The Operation Should Fail    too new    runs again with Python 3.10
-    And Command Should Exit With    0    status    RUNNING
+    And Work Should Run With Python And Ray Versions    3.13    2.61
 
 Interrupted Upgrade Leaves The Cluster Running And Can Be Retried
     Given Start The Cluster With The Given Python And Ray Versions    3.10    2.55
@@ -149,6 +145,18 @@ Add The Example Service To The Configuration
     Create File    ${SHOP}/requirements.txt    ray[serve]
     Configure    deploy.project    ${SHOP}
     Configure    work.serve    {applications: [{name: shop, import_path: "shop:app"}]}
+
+Add A Job To The Configuration
+    [Documentation]    An endless job that runs one line of code after it has connected to Ray.
+    [Arguments]    ${line}
+    Configure    work.jobs.ingest    python -c "import ray, time; ray.init(); ${line}; time.sleep(9999)"
+
+Work Should Run With Python And Ray Versions
+    [Documentation]    Every node has these releases, the service answers, and the job runs.
+    [Arguments]    ${python}    ${ray}
+    Python And Ray Versions Should Be    ${python}    ${ray}    @{NODES}
+    Example Service Should Respond
+    Command Should Exit With    0    status    ingest
 
 Example Service Should Respond
     [Documentation]    The proxy on the head answers a request correctly.
