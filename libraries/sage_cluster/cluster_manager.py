@@ -412,7 +412,7 @@ class ClusterManager:
             code = self._find_code_for(resolve_nodes_to_add(self._shared_config, address), "no worker was added")
         except NodeError as error:
             return OperationResult("add workers", error=str(error))
-        if not code.is_deployable:
+        if not code.is_deployable or code.is_source_missing:  # in the second case, the workers have the code
             return self._add_workers_without_deploy(address)
         workers = parse_workers(address)
 
@@ -456,9 +456,8 @@ class ClusterManager:
         environment = NodeEnvironment(self._context, new_head, self._shared_config.load().environment_name)
         if environment.query_release() == code.release:
             return OperationResult("install")
-        result = self.deployment._deploy(
-            lambda: [new_head], code.project, False, 0.0
-        )  # `deploy_to` would use a worker's settings
+        # The public `deploy_to` would use a worker's settings.
+        result = self.deployment._deploy(lambda: [new_head], code.project, dry_run=False, wait=0.0)
         return result if check else OperationResult("install")
 
     def _add_workers_without_deploy(self, address: str) -> OperationResult:

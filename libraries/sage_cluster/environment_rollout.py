@@ -100,13 +100,10 @@ class EnvironmentRollout:
             )
         install_results = self.installer.install(self.target_environment, self._nodes)
         self._record_failures_or_abort(install_results)
-        node_names_to_deploy = [
-            result.name
-            for result in install_results
-            if result.success and (self._is_changing_environment or not result.details["has_release"])
-        ]
-        names_with_code = {result.name for result in install_results if result.details.get("has_release")}
-        nodes_with_code = [node for node in self._nodes if node.name in names_with_code]
+        has_code_by_name = {result.name: result.details["has_release"] for result in install_results if result.success}
+        replaces_code = code is not None and not code.is_source_missing
+        node_names_to_deploy = [name for name, has_code in has_code_by_name.items() if replaces_code or not has_code]
+        nodes_with_code = [node for node in self._nodes if has_code_by_name.get(node.name)]
         if node_names_to_deploy and (code := code or self._query_deployed_code(nodes_with_code)).is_deployable:
             with self._context.config.use_environment(self.target_environment):
                 deploy_result = DeploymentManager(context=self._context).deploy(

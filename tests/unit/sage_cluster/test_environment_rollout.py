@@ -174,6 +174,13 @@ def test_nothing_is_stopped_or_added_if_the_deployed_code_cannot_be_built(nodes,
     assert (nodes.state()["ray"], nodes.started) == before
 
 
+def test_a_new_worker_keeps_the_code_that_it_has_if_that_cannot_be_built(nodes, shop, tmp_path):
+    next(tmp_path.glob("shop-*.whl")).unlink()
+    nodes.releases["c", nodes.started["head"]] = nodes.releases["head", nodes.started["head"]]
+    assert shop.scale_cluster("add", "c").message == ""
+    assert nodes.projects()["c"] == "shop"
+
+
 def test_a_project_that_was_configured_since_replaces_the_deployed_one(nodes, shop, tmp_path):
     shop.config.set("deploy.project", str(make_wheel(tmp_path, name="market")))
     assert shop.restart_cluster().success
