@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from http import HTTPStatus
@@ -32,7 +33,7 @@ class JobClient:
     token: str = field(repr=False)
 
     def run_ray_job_command(self, subcommand: str, *arguments: str) -> int:
-        """Run a subcommand of `ray job`, and return its exit status."""
+        """Run a subcommand of `ray job`, and return its exit status. Of a traceback, only the error is printed."""
         address = f"http://127.0.0.1:{self.local_port}"
         no_proxy = ",".join(filter(None, (os.environ.get("no_proxy") or os.environ.get("NO_PROXY"), "127.0.0.1")))
         environ = {**os.environ, "RAY_ADDRESS": address, "RAY_API_SERVER_ADDRESS": address, "no_proxy": no_proxy}
@@ -40,7 +41,12 @@ class JobClient:
         if self.token:  # older Ray clients lack token support, so they need the explicit header
             environ |= {"RAY_AUTH_TOKEN": self.token, "RAY_JOB_HEADERS": json.dumps(self._auth_headers)}
         ray_command = [sys.executable, "-P", "-m", "ray.scripts.scripts", "job", subcommand, "--address", address]
-        return subprocess.run([*ray_command, *arguments], env=environ, check=False).returncode
+        with subprocess.Popen(
+            [*ray_command, *arguments], env=environ, stderr=subprocess.PIPE, text=True, errors="replace"
+        ) as process:
+            lines: Iterable[str] = process.stderr or ()
+            sys.stderr.writelines(lines if "--verbose" in arguments else _shorten_traceback(lines))
+        return process.returncode
 
     def list_jobs(self) -> list[dict[str, Any]]:
         """Return all jobs, oldest first."""
@@ -50,6 +56,14 @@ class JobClient:
         """Return Ray's record of the job with this job ID or submission ID, or None if there is none."""
         job: dict[str, Any] | None = json.loads(self._request("GET", f"jobs/{quote(name or ' ', safe='')}") or "null")
         return job
+
+    def read_job_output(self, name: str, line_count: int = -1) -> str:
+        """Return a job's output, or its last lines, from its log file.
+
+        Unlike the Jobs API, this does not stop at a byte that is not UTF-8. Line ends are translated as there.
+        """
+        data = self._request("GET", f"v0/logs/file?submission_id={quote(name, safe='')}&lines={line_count}") or b""
+        return data.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n")
 
     def stream_job_output(self, name: str, on_output: Callable[[str], None], is_running: Callable[[], bool]) -> bool:
         """Pass a job's output to ``on_output`` as it arrives. Return False if the stream broke off.
@@ -138,6 +152,18 @@ class JobClient:
             where="head",
             fix="see 'sage-cluster logs head --log dashboard.log'; on a slow link, raise deploy.timeout",
         )
+
+
+def _shorten_traceback(lines: Iterable[str]) -> Iterator[str]:
+    """Yield the lines before a traceback, and then only its text from the last exception on."""
+    remaining_lines = iter(lines)
+    for line in remaining_lines:
+        if line.startswith("Traceback (most recent call last)"):
+            text = "".join(remaining_lines)
+            starts = [match.start() for match in re.finditer(r"(?m)^[\w.]+(?:Error|Exception)\b", text)]
+            yield text[starts[-1] if starts else 0 :].rstrip(".\n") + "\n"
+        else:
+            yield line
 
 
 @contextmanager

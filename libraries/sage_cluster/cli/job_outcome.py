@@ -21,6 +21,9 @@ EXIT_STATUS_AND_TEXT_BY_STATE = {"SUCCEEDED": (0, "succeeded"), "FAILED": (1, "f
 RECONNECT_SECONDS = 120.0
 REQUEST_TIMEOUT_SECONDS = 15.0
 POLL_SECONDS = 2.0
+COMPARED_LINE_COUNT, MAX_TAIL_LENGTH = 20, 4096
+SUBMISSION_MARKER_KEY = "sage_submission"
+"""The key in a job's metadata that tells apart two submissions with the same id."""
 
 
 class UnknownOutcomeError(NodeError):
@@ -32,7 +35,7 @@ class JobFollower:
 
     def __init__(self, client: JobClient, submission_id: str) -> None:
         self._client, self._id = replace(client, timeout_seconds=REQUEST_TIMEOUT_SECONDS), submission_id
-        self._printed_length = 0
+        self._printed_length, self._printed_tail = 0, ""
 
     def report_outcome(self, *, print_output: bool) -> int:
         """Wait until the job has ended, print its outcome, and return the exit status for it."""
@@ -50,12 +53,10 @@ class JobFollower:
             click.echo(f"Status message: {message}")
         return exit_status
 
-    def may_exist(self) -> bool:
-        """Return False only if the head answers that it has no such job."""
-        try:
-            return self._client.fetch_job(self._id) is not None
-        except NodeError:
-            return True
+    def has_marker(self, marker: str) -> bool:
+        """Return whether Ray has this job, and from the submission with ``marker``. Raises UnknownOutcomeError."""
+        job = self._fetch_job_if_known()
+        return job is not None and (job.get("metadata") or {}).get(SUBMISSION_MARKER_KEY) == marker
 
     def _wait(self, *, print_output: bool) -> dict[str, Any]:
         job = self._fetch_job()
@@ -66,7 +67,7 @@ class JobFollower:
             if job["status"] not in EXIT_STATUS_AND_TEXT_BY_STATE:
                 time.sleep(POLL_SECONDS)
             elif is_complete or had_ended:
-                if not is_complete:
+                if not self._print_rest() and not is_complete:
                     click.secho("the end of the job's output may be missing", fg="yellow", err=True)
                 break
         while job["status"] not in EXIT_STATUS_AND_TEXT_BY_STATE:
@@ -74,13 +75,26 @@ class JobFollower:
             job = self._fetch_job()
         return job
 
+    def _print_rest(self) -> bool:
+        """Print what the streams have missed of an ended job's output. Return False if its log cannot be read."""
+        try:
+            if not (last_lines := self._client.read_job_output(self._id, COMPARED_LINE_COUNT)):
+                return False
+            if not self._printed_tail.endswith(last_lines[-MAX_TAIL_LENGTH:]):
+                self._make_printer()(self._client.read_job_output(self._id))
+        except NodeError:
+            return False
+        return True
+
     def _make_printer(self) -> Callable[[str], None]:
         """Return a function that prints only the new part of a stream. Ray sends each stream from the beginning."""
         received_length = 0
 
         def print_new_text(text: str) -> None:
             nonlocal received_length
-            click.echo(text[max(0, self._printed_length - received_length) :], nl=False, color=True)
+            new_text = text[max(0, self._printed_length - received_length) :]
+            click.echo(new_text, nl=False, color=True)
+            self._printed_tail = (self._printed_tail + new_text)[-MAX_TAIL_LENGTH:]
             received_length += len(text)
             self._printed_length = max(self._printed_length, received_length)
 
@@ -91,11 +105,19 @@ class JobFollower:
         return job is not None and job["status"] not in EXIT_STATUS_AND_TEXT_BY_STATE
 
     def _fetch_job(self) -> dict[str, Any]:
+        if (job := self._fetch_job_if_known()) is None:
+            raise UnknownOutcomeError(
+                f"Ray has no record of the job {self._id}, as happens after a restart of the head",
+                where="head",
+                fix="see 'sage-cluster journal', and check the job's results before you submit it again",
+            )
+        return job
+
+    def _fetch_job_if_known(self) -> dict[str, Any] | None:
         deadline = None
         while True:
             try:
-                job = self._client.fetch_job(self._id)
-                break
+                return self._client.fetch_job(self._id)
             except NodeError as error:
                 if deadline is None:
                     deadline = Deadline(RECONNECT_SECONDS)
@@ -107,10 +129,3 @@ class JobFollower:
                         fix=f"before you submit it again, ask: sage-cluster job status --wait {self._id}",
                     ) from error
                 time.sleep(POLL_SECONDS)
-        if job is None:
-            raise UnknownOutcomeError(
-                f"Ray has no record of the job {self._id}, as happens after a restart of the head",
-                where="head",
-                fix="see 'sage-cluster journal', and check the job's results before you submit it again",
-            )
-        return job

@@ -21,6 +21,10 @@ JOB_LIST_OUTPUT_FIELDS = (
     "driver_exit_code",
 )
 """The job fields that `job list` prints. The runtime environment is omitted, because it may contain secrets."""
+PENDING_STOP_NOTE = (
+    "the job is pending, and Ray ends it only once it has got its resources; "
+    "Ctrl-C ends this wait, and the request to stop stays in effect"
+)
 job_argument = click.argument("name", metavar="JOB")
 
 
@@ -70,9 +74,12 @@ def status(call: CliInvocation, should_wait: bool, name: str) -> None:
 
     With --wait, exits with 0 if the job succeeds, 1 if it fails, 4 if it is stopped, and 3 if its outcome is unknown.
     """
+    from sage_cluster.cli.job_client import open_job_client
+
     if should_wait:
         sys.exit(_follow_job(call, name, print_output=False))
-    _run_ray_job_subcommand(call, name, "status")
+    with open_job_client(call) as client:
+        sys.exit(client.run_ray_job_command("status", "--", client.find_submission_id(name)))
 
 
 @job.command()
@@ -81,10 +88,18 @@ def status(call: CliInvocation, should_wait: bool, name: str) -> None:
 @click.pass_obj
 def logs(call: CliInvocation, follow: bool, name: str) -> None:
     """Print the output of a job."""
+    from sage_cluster.cli.job_client import open_job_client
     from sage_cluster.cli.job_outcome import UNKNOWN_OUTCOME_EXIT_STATUS
 
     if not follow:
-        _run_ray_job_subcommand(call, name, "logs")
+        with open_job_client(call) as client:
+            if exit_status := client.run_ray_job_command(
+                "logs", "--", submission_id := client.find_submission_id(name)
+            ):
+                if not (text := client.read_job_output(submission_id)):
+                    sys.exit(exit_status)
+                click.echo("reading the job's log file instead", err=True)
+                click.echo(text, nl=False, color=True)
     elif _follow_job(call, name, print_output=True) == UNKNOWN_OUTCOME_EXIT_STATUS:
         sys.exit(UNKNOWN_OUTCOME_EXIT_STATUS)
 
@@ -95,7 +110,13 @@ def logs(call: CliInvocation, follow: bool, name: str) -> None:
 @click.pass_obj
 def stop(call: CliInvocation, no_wait: bool, name: str) -> None:
     """Stop a job and wait until it has ended."""
-    _run_ray_job_subcommand(call, name, "stop", *["--no-wait"] * no_wait)
+    from sage_cluster.cli.job_client import open_job_client
+
+    with open_job_client(call) as client:
+        submission_id = client.find_submission_id(name)
+        if not no_wait and (client.fetch_job(submission_id) or {}).get("status") == "PENDING":
+            click.secho(PENDING_STOP_NOTE, fg="yellow", err=True)
+        sys.exit(client.run_ray_job_command("stop", *["--no-wait"] * no_wait, "--", submission_id))
 
 
 def _follow_job(call: CliInvocation, name: str, *, print_output: bool) -> int:
@@ -111,10 +132,3 @@ def _follow_job(call: CliInvocation, name: str, *, print_output: bool) -> int:
             raise
         click.secho(str(error), fg="red", err=True)  # a script must not take the status 1 for the job's failure
         return UNKNOWN_OUTCOME_EXIT_STATUS
-
-
-def _run_ray_job_subcommand(call: CliInvocation, name: str, *command: str) -> None:
-    from sage_cluster.cli.job_client import open_job_client
-
-    with open_job_client(call) as client:
-        sys.exit(client.run_ray_job_command(*command, "--", client.find_submission_id(name)))

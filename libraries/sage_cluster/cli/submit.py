@@ -107,6 +107,7 @@ def submit(
     runtime_env: str | None,
     runtime_env_json: str | None,
     submission_id: str | None,
+    metadata_json: str | None,
     verbose: int,
     arguments: tuple[str, ...],
     **ray_options: object,
@@ -131,7 +132,12 @@ def submit(
     import yaml
 
     from sage_cluster.cli.job_client import open_job_client
-    from sage_cluster.cli.job_outcome import UNKNOWN_OUTCOME_EXIT_STATUS, JobFollower
+    from sage_cluster.cli.job_outcome import (
+        SUBMISSION_MARKER_KEY,
+        UNKNOWN_OUTCOME_EXIT_STATUS,
+        JobFollower,
+        UnknownOutcomeError,
+    )
 
     if len(arguments) == 1 and " " in arguments[0] and not os.path.lexists(Path(working_dir or ".", arguments[0])):
         arguments = ("sh", "-c", *arguments)  # Ray would treat the whole line as a program name
@@ -140,24 +146,26 @@ def submit(
         job_runtime_env["working_dir"] = working_dir or job_runtime_env.get("working_dir") or "."
     archives = _pack_directories(call, job_runtime_env)
     options = [f"--{name.replace('_', '-')}={value}" for name, value in ray_options.items() if value is not None]
-    job_id = submission_id or f"raysubmit_{secrets.token_hex(8)}"  # known here even if Ray's answer is lost
+    marker = secrets.token_hex(8)  # with the id, it finds the job even if Ray's answer is lost
+    job_id, metadata = submission_id or f"raysubmit_{marker}", json.loads(metadata_json or "{}")
+    options += [f"--metadata-json={json.dumps(metadata | {SUBMISSION_MARKER_KEY: marker})}"]
     options += [f"--submission-id={job_id}", "--no-wait", *["--verbose"] * verbose]
     # The variables go into a private file, since other users can read a command line.
     with open_job_client(call) as client, tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
-        is_id_taken = bool(submission_id and client.fetch_job(submission_id))
         for path_reference, archive in archives:
             path_reference.set_value(client.upload_archive(archive))
         yaml.safe_dump(job_runtime_env, file)
         file.flush()
         exit_status = client.run_ray_job_command("submit", *options, "--runtime-env", file.name, "--", *arguments)
         follower = JobFollower(client, job_id)
-        if exit_status and (is_id_taken or not follower.may_exist()):
-            sys.exit(exit_status)
+        try:
+            if exit_status and not follower.has_marker(marker):
+                sys.exit(exit_status)
+        except UnknownOutcomeError as error:
+            click.secho(str(error), fg="red", err=True)
+            sys.exit(UNKNOWN_OUTCOME_EXIT_STATUS)
         if not no_wait:
             sys.exit(follower.report_outcome(print_output=True))
-    if exit_status:
-        click.echo(f"the job may have been submitted all the same; ask: sage-cluster job status {job_id}", err=True)
-        sys.exit(UNKNOWN_OUTCOME_EXIT_STATUS)
     click.echo("From this machine, use 'sage-cluster job' in place of 'ray job'.", err=True)
 
 

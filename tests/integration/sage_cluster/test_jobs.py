@@ -111,6 +111,14 @@ def test_a_job_is_submitted_without_secrets_and_managed(cluster):
     run(cluster, "job", "status", "--wait", "one", status=4)
 
 
+def test_binary_output_is_shown_and_a_taken_id_is_refused(cluster):
+    submit = ("submit", "--no-upload", "--submission-id", "bytes", "--", "printf", r"a\200\nlast words\n")
+    assert "last words" in run(cluster, *submit).splitlines()
+    assert "last words" in run(cluster, "job", "logs", "bytes").splitlines()
+    errors = run(cluster, *submit, status=1)
+    assert ("already exists" in errors, "Traceback" in errors) == (True, False)
+
+
 def test_submit_follows_a_job_across_a_lost_ssh_connection(cluster, lab):
     gate, script = "/tmp/submit-gate", "echo one; until rm $0 2>/dev/null; do sleep 0.2; done; echo two"
     argv = [sys.executable, "-m", "sage_cluster.cli", "--config", cluster.config.path, "submit", "--no-upload", "--"]

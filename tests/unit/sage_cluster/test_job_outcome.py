@@ -1,6 +1,7 @@
 """The exit status of `submit` and `job`, against a server that answers as Ray's Jobs API does."""
 
 import asyncio
+import json
 import threading
 from contextlib import nullcontext
 from types import SimpleNamespace
@@ -17,11 +18,15 @@ SUBMIT = ("submit", "--no-upload", "--submission-id", "train", "--", "x")
 @pytest.fixture
 def ray(tmp_path, monkeypatch):
     """Each stream sends its lines, leaves the job in a state, and ends as said. The state "down" is a lost head."""
-    ray = SimpleNamespace(state=None, streams=[], submit_status=0, submitted_state="RUNNING")
+    ray = SimpleNamespace(state=None, streams=[], submit_status=0, submitted_state="RUNNING", metadata={}, log=b"")
 
     async def describe(_):
         status = {None: 404, "down": 502}.get(ray.state, 200)
-        return web.json_response({"submission_id": "train", "status": ray.state, "message": "why"}, status=status)
+        job = {"submission_id": "train", "status": ray.state, "message": "why", "metadata": ray.metadata}
+        return web.json_response(job, status=status)
+
+    async def read_file(_):
+        return web.Response(body=ray.log)
 
     async def tail(request):
         lines, ray.state, end = ray.streams.pop(0)
@@ -35,12 +40,15 @@ def ray(tmp_path, monkeypatch):
             await socket.receive()
         return socket
 
-    def submit(*_):
-        ray.state = ray.state or ray.submitted_state
+    def submit(_, subcommand, *arguments):
+        if subcommand == "submit" and not ray.state:
+            ray.state = ray.submitted_state
+            ray.metadata = ray.metadata or json.loads(arguments[0].removeprefix("--metadata-json="))
         return ray.submit_status
 
     application = web.Application()
     application.add_routes([web.get("/api/jobs/train", describe), web.get("/api/jobs/train/logs/tail", tail)])
+    application.add_routes([web.get("/api/v0/logs/file", read_file)])
     loop, runner = asyncio.new_event_loop(), web.AppRunner(application)
     loop.run_until_complete(runner.setup())
     loop.run_until_complete(web.TCPSite(runner, "127.0.0.1", 0).start())
@@ -81,10 +89,39 @@ def test_following_the_output_of_a_failed_job_succeeds_and_admits_a_gap(ray):
 
 @pytest.mark.parametrize(
     ("before", "after", "options", "status"),
-    [(None, "RUNNING", (), 0), (None, "RUNNING", ("--no-wait",), 3), (None, None, (), 1), ("SUCCEEDED", None, (), 1)],
-    ids=["answer lost", "answer lost without waiting", "refused", "id of an earlier job"],
+    [
+        (None, "RUNNING", (), 0),
+        (None, "RUNNING", ("--no-wait",), 0),
+        (None, "down", (), 3),
+        (None, None, (), 1),
+        ("SUCCEEDED", None, (), 1),
+    ],
+    ids=["answer lost", "answer lost without waiting", "head lost", "refused", "id of an earlier job"],
 )
 def test_a_failed_submission(ray, before, after, options, status):
     ray.state, ray.submitted_state, ray.submit_status = before, after, 1
     ray.streams = [([], "SUCCEEDED", "closed")]
     assert call(SUBMIT[0], *options, *SUBMIT[1:]).exit_code == status
+
+
+def test_the_job_of_a_simultaneous_submission_is_not_taken_for_ones_own(ray):
+    ray.metadata, ray.submit_status = {job_outcome.SUBMISSION_MARKER_KEY: "another"}, 1
+    assert call(*SUBMIT).exit_code == 1
+
+
+def test_output_after_a_byte_that_ray_cannot_decode_is_printed(ray):
+    ray.streams, ray.log = [(["1\n"], "SUCCEEDED", "closed")], b"1\r\n\x80\n2\n"
+    assert call(*SUBMIT).stdout == "1\n\ufffd\n2\nJob 'train' succeeded\n"
+    ray.submit_status = 1
+    result = call("job", "logs", "train")
+    assert (result.exit_code, result.stdout) == (0, "1\n\ufffd\n2\n")
+
+
+def test_stopping_a_pending_job_says_why_it_waits(ray):
+    ray.state = "PENDING"
+    assert "once it has got its resources" in call("job", "stop", "train").stderr
+
+
+def test_of_rays_traceback_only_the_error_is_shown():
+    text = "note\nTraceback (most recent call last):\n  File\nRuntimeError: 500\n  File\nValueError: it exists.\n.\n"
+    assert "".join(job_client._shorten_traceback(text.splitlines(keepends=True))) == "note\nValueError: it exists\n"

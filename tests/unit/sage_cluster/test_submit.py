@@ -26,6 +26,9 @@ class Client:
     def fetch_job(self, _):
         return {"status": "SUCCEEDED"} if self.arguments else None
 
+    def read_job_output(self, *_):
+        return ""
+
     def stream_job_output(self, *_):
         return True
 
@@ -35,7 +38,8 @@ class Client:
     def run_ray_job_command(self, _, *arguments):
         at = arguments.index("--runtime-env")
         self.environment = yaml.safe_load(Path(arguments[at + 1]).read_text())
-        self.arguments = re.sub(r"raysubmit_\w+", "ID", " ".join(arguments[:at] + arguments[at + 2 :]))
+        line = re.sub(r"raysubmit_\w+", "ID", " ".join(arguments[:at] + arguments[at + 2 :]))
+        self.arguments = re.sub(r'--metadata-json={"sage_submission": "\w+"} ', "", line)
         return 0
 
 
@@ -101,6 +105,11 @@ def test_the_runtime_environment_takes_effect(client, given, environment):
 )
 def test_wrong_usage_submits_nothing(client, given):
     assert (call("submit", *given.split(), "--", "x").exit_code, client.arguments) == (2, None)
+
+
+def test_the_users_metadata_is_kept(client):
+    call("submit", "--metadata-json", '{"team": "a"}', "--", "x")
+    assert client.arguments.startswith('--metadata-json={"team": "a", ')
 
 
 def test_a_command_in_one_argument_runs_in_a_shell(client):
