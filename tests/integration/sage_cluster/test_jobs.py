@@ -8,7 +8,6 @@ import subprocess
 import sys
 from contextlib import closing
 
-import psutil
 import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
@@ -123,11 +122,13 @@ def test_submit_follows_a_job_across_a_lost_ssh_connection(cluster, lab):
     gate, script = "/tmp/submit-gate", "echo one; until rm $0 2>/dev/null; do sleep 0.2; done; echo two"
     argv = [sys.executable, "-m", "sage_cluster.cli", "--config", cluster.config.path, "submit", "--no-upload", "--"]
     with subprocess.Popen([*argv, "sh", "-c", script, gate], stdout=subprocess.PIPE, text=True) as submit:
-        assert "one\n" in submit.stdout
-        (connection,) = (one for one in psutil.Process(submit.pid).net_connections() if one.raddr[1:] == (22,))
-        lab.run("head", ["sh", "-c", f"kill $(ss -Htnp dport = {connection.laddr.port} | grep -oP 'pid=\\K\\d+')"])
-        wait_for(lambda: connection in psutil.Process(submit.pid).net_connections(), False, 30)
-        lab.run("head", ["touch", gate], user="sage")
+        try:
+            assert "one\n" in submit.stdout
+            processes = map(str.split, lab.run("head", ["ps", "-u", "sage", "-o", "pid=,comm="]).stdout.splitlines())
+            sessions = [pid for pid, name, *_ in processes if name.startswith("sshd")]
+            assert not lab.run("head", ["kill", "-KILL", *sessions]).returncode
+        finally:
+            lab.run("head", ["touch", gate], user="sage")
         rest = submit.stdout.read().splitlines()
     assert (submit.returncode, rest.count("one"), rest.count("two")) == (0, 0, 1)
 
