@@ -45,5 +45,5 @@ def witnesses():
         yield Witnesses(patch)
         # An operation does not wait for every witness. A late request would reach the next test's cluster.
         for thread in threading.enumerate():
-            if thread.name.startswith("witness-"):
+            if thread.name.startswith("witness-") and thread.is_alive():  # one that is starting cannot be joined
                 thread.join(timeout=5)

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from sage_cluster.errors import NodeError
 from sage_cluster.on_node.http_get import USER_AGENT
@@ -62,7 +62,10 @@ class JobClient:
 
         Unlike the Jobs API, this does not stop at a byte that is not UTF-8. Line ends are translated as there.
         """
-        data = self._request("GET", f"v0/logs/file?submission_id={quote(name, safe='')}&lines={line_count}") or b""
+        if not (node_id := (self.fetch_job(name) or {}).get("driver_node_id")):
+            return ""
+        query = urlencode({"node_id": node_id, "filename": f"job-driver-{name}.log", "lines": line_count})
+        data = self._request("GET", f"v0/logs/file?{query}") or b""
         return data.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n")
 
     def stream_job_output(self, name: str, on_output: Callable[[str], None], is_running: Callable[[], bool]) -> bool:

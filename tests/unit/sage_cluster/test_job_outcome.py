@@ -23,7 +23,7 @@ def ray(tmp_path, monkeypatch):
     async def describe(_):
         status = {None: 404, "down": 502}.get(ray.state, 200)
         job = {"submission_id": "train", "status": ray.state, "message": "why", "metadata": ray.metadata}
-        return web.json_response(job, status=status)
+        return web.json_response({**job, "driver_node_id": "a"}, status=status)
 
     async def read_file(_):
         return web.Response(body=ray.log)
