@@ -91,17 +91,16 @@ def logs(call: CliInvocation, follow: bool, name: str) -> None:
     from sage_cluster.cli.job_client import open_job_client
     from sage_cluster.cli.job_outcome import UNKNOWN_OUTCOME_EXIT_STATUS
 
-    if not follow:
-        with open_job_client(call) as client:
-            if exit_status := client.run_ray_job_command(
-                "logs", "--", submission_id := client.find_submission_id(name)
-            ):
-                if not (text := client.read_job_output(submission_id)):
-                    sys.exit(exit_status)
-                click.echo("reading the job's log file instead", err=True)
-                click.echo(text, nl=False, color=True)
-    elif _follow_job(call, name, print_output=True) == UNKNOWN_OUTCOME_EXIT_STATUS:
-        sys.exit(UNKNOWN_OUTCOME_EXIT_STATUS)
+    if follow:
+        exit_status = _follow_job(call, name, print_output=True)
+        sys.exit(exit_status if exit_status == UNKNOWN_OUTCOME_EXIT_STATUS else 0)
+    with open_job_client(call) as client:
+        submission_id = client.find_submission_id(name)
+        exit_status = client.run_ray_job_command("logs", "--", submission_id)
+        if not exit_status or not (text := client.read_job_output(submission_id)):
+            sys.exit(exit_status)
+    click.echo("reading the job's log file instead", err=True)
+    click.echo(text, nl=False, color=True)
 
 
 @job.command()

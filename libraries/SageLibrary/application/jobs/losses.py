@@ -55,31 +55,21 @@ class OutcomeCounts:
                 if (counts := gcs_counts.get(key))
             }
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
-        (
-            finished_tasks,
-            failed_tasks,
-            dead_actors,
-            restarted_actors,
-            interrupted_tasks,
-            tasks_that_raised,
-            unfinished,
-        ) = (
-            Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})
-            for key in ("finished", "failed", "dead", "restarted", "interrupted", "raised", "unfinished")
-        )
-        has_gcs_counts = any(event.name == "tally" for event in gcs_events)
-        lost_blocks = len(_SKIPPED_BLOCK_PATTERN.findall(output))
+
+        def count_by_name(outcome: str) -> Counter[str]:
+            return Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(outcome, {}).items()})
+
         return cls(
-            len(lost_trials),
-            lost_blocks,
-            has_gcs_counts,
-            finished_tasks,
-            failed_tasks,
-            dead_actors,
-            restarted_actors,
-            interrupted_tasks,
-            tasks_that_raised,
-            unfinished,
+            lost_trials=len(lost_trials),
+            lost_blocks=len(_SKIPPED_BLOCK_PATTERN.findall(output)),
+            has_gcs_counts=any(event.name == "tally" for event in gcs_events),
+            finished_tasks=count_by_name("finished"),
+            failed_tasks=count_by_name("failed"),
+            dead_actors=count_by_name("dead"),
+            restarted_actors=count_by_name("restarted"),
+            interrupted_tasks=count_by_name("interrupted"),
+            tasks_that_raised=count_by_name("raised"),
+            unfinished_tasks=count_by_name("unfinished"),
         )
 
     def find_interrupted_tasks(self, baseline: OutcomeCounts) -> set[str]:

@@ -149,7 +149,7 @@ class RecordFormat:
 
     @property
     def duplicate_blind_spot(self) -> str:
-        """Why a duplicate would go unnoticed, or an empty string if it would be seen."""
+        """The reason why a duplicate would go unnoticed, or an empty string if it would be seen."""
         if not self.sample.is_in_list:
             return "read_back= returns a single record"
         if self.lookalike_count > 1:

@@ -33,7 +33,7 @@ class TrafficGenerator:
         self._events: list[Event] = []
         self.writes: list[SentWrite] = []
         self._outcomes: list[tuple[float, bool]] = []
-        """When each finished request was sent, and whether it was answered."""
+        """The time at which each finished request was sent, and whether it was answered."""
         self._request_numbers, self._template_lock = count(1), threading.Lock()
         self._pool = ThreadPoolExecutor(
             max_workers=int(request_mix.rate * REQUEST_TIMEOUT_SECONDS) + MAX_EXTRA_REQUESTS
