@@ -16,7 +16,7 @@ events:
   supervisor error: A part of the supervisor failed; supervision continues.
   paused: The supervisor's process was suspended, as on a sleeping laptop. Unrelated to `sage-cluster pause`.
   configuration refused: The file is invalid; repairs wait until it is corrected.
-  watched anew, let go: A node's watch was replaced, or ended because the node is no longer wanted.
+  watched anew, let go: A node's watch was replaced, or ended because the node is no longer wanted. `stopped_at` is the start of the command that stopped it, in seconds since 1970.
   observed: A node's [state](architecture.md#the-supervisor) changed.
   decided, repairing: A repair was chosen, or began. `action` is `start`, `fence` or `dashboard`.
   repaired, repair failed, repair interrupted, kept: >-

@@ -18,9 +18,11 @@ Test Tags         team    orchestration    destructive
 Supervisor Does Not Restart A Cluster That A Colleague Stopped
     [Tags]    smoke
     Given Start Counting Repairs
+    ${before}=    Run Cluster Command    --json status
     When Run Command As The Colleague    worker stop worker-2
     Then Supervisor Should Log Event    worker-2    let go    within=30 s
     And Ray Should Stay Stopped On    worker-2    4 s
+    And Json Output Should Contain Value    status    incidents    ${{json.dumps(json.loads($before)["incidents"])}}
     When Run Command As The Colleague    stop
     Then Supervisor Should Exit With Reason    stopped the cluster
     And Every Node Should Be Clean

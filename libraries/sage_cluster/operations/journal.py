@@ -47,6 +47,7 @@ class JournalEvent(TypedDict):
     error: NotRequired[str]
     operation: NotRequired[str]
     success: NotRequired[bool]
+    stopped_at: NotRequired[float]
 
 
 _EVENT_ADAPTER = TypeAdapter(JournalEvent)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from datetime import datetime
 
 from sage_cluster.model import Incident
 from sage_cluster.operations.journal import JournalEvent
@@ -16,6 +17,7 @@ def find_last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
     """Return the latest incident of each node. ``events`` are journal events in chronological order."""
     incidents: dict[str, Incident] = {}
     detection_time_by_node: dict[str, float] = {}
+    earlier_incidents: dict[str, Incident] = {}
     for event in events:
         if event["event"] in ("supervisor started", "supervisor stopped"):
             incidents = {name: replace(entry, over=entry.over or event["time"]) for name, entry in incidents.items()}
@@ -23,13 +25,28 @@ def find_last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
         incident = incidents.get(name)
         is_unhealthy_observation = event["event"] == "observed" and event.get("state") in UNHEALTHY_STATES
         if (is_unhealthy_observation or event["event"] == "quarantined") and (incident is None or incident.over):
+            earlier_incidents |= {name: incident} if incident else {}
             incident = Incident(event.get("reason", ""), event["time"])
             detection_time_by_node[name] = event["monotonic"]
-        if incident and not incident.over:
+        if incident and not incident.over and _is_caused_by_stop(incident, event):
+            del incidents[name]
+            incidents |= {name: earlier_incidents.pop(name)} if name in earlier_incidents else {}
+        elif incident and not incident.over:
             incidents[name] = _update_incident(
                 incident, event, round(event["monotonic"] - detection_time_by_node[name], 3)
             )
     return incidents
+
+
+def _is_caused_by_stop(incident: Incident, event: JournalEvent) -> bool:
+    """Return whether the event shows that an operator had begun to stop the node before the incident was detected.
+
+    A supervisor sees Ray exit before it learns of a colleague's command.
+    """
+    stop_time = event.get("stopped_at") if event["event"] == "let go" else None
+    return bool(
+        stop_time and not incident.repaired and stop_time <= datetime.fromisoformat(incident.noticed).timestamp()
+    )
 
 
 def _update_incident(incident: Incident, event: JournalEvent, seconds_since_detection: float) -> Incident:

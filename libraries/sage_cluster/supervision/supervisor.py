@@ -273,7 +273,8 @@ class Supervisor:
             self._watchers.pop(name).stop()
             del self._records_by_node[name]
             self._recovering_names.discard(name)
-            self._journal.record("let go", node=name)
+            stop_time_ms = self._context.coordinator.intent.get_node_entry(name)[0]
+            self._journal.record("let go", node=name, stopped_at=stop_time_ms / 1000)
         if removed_names:
             self._has_unpublished_changes = True
         manually_started_names = {

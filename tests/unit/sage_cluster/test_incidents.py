@@ -72,6 +72,16 @@ def test_an_incident_that_is_watched_no_more_is_over_without_a_time_taken(end: d
     assert find_last_incidents(events)["w1"] == Incident("its raylet ended", at(1), over=at(7))
 
 
+@pytest.mark.parametrize("earlier", [[], REPAIRED])
+def test_a_stop_by_a_colleague_is_no_incident(earlier):
+    def let_go(second):
+        return event(23, "let go", stopped_at=datetime.fromisoformat(at(second)).timestamp())
+
+    events = [*earlier, observed(21, "lost", "its raylet ended"), event(22, "decided", action="start")]
+    assert find_last_incidents([*events, let_go(20)]) == find_last_incidents(earlier)
+    assert find_last_incidents([*events, let_go(22)])["w1"].noticed == at(21), "it crashed, and was then stopped"
+
+
 def test_no_events_no_troubles() -> None:
     assert find_last_incidents([event(1, "repaired", action="rejoin"), {"event": "begin", "time": at(1)}]) == {}
 
