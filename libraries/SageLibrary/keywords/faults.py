@@ -309,9 +309,9 @@ class FaultKeywords(Component):
         Return the supervisor's repair decisions as "node: action" strings. If there is no supervisor, detection is not
         checked, and the names of the restarted nodes are returned.
         """
+        duration = timedelta(seconds=scale_seconds(duration))  # the managers' timeouts are scaled by the same factor
         if not self.context.is_supervised:
             return self._inject_fault_without_supervisor(kind, target, duration, recovery_timeout, options)
-        duration = timedelta(seconds=scale_seconds(duration))  # the managers' timeouts are scaled by the same factor
         await_all_reported_running(self.context)
         fault = notify_observers_and_inject(self.context, kind, target, duration, options)
         start_time = min(fault.injected_at.values())

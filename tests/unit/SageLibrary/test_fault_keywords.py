@@ -33,3 +33,12 @@ def test_a_dashboard_that_is_turned_off_is_not_killed(context, monkeypatch):
     context.cluster.config.set("head.dashboard", False)
     with pytest.raises(SkipExecution, match=r"head\.dashboard is false"):
         FaultKeywords(context).inject_fault(FaultKind.DASHBOARD_KILLED, Target("the head"))
+
+
+def test_a_fault_lasts_longer_on_slow_nodes_without_a_supervisor_too(context, monkeypatch):
+    durations, context.is_supervised = [], False
+    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 3.0)
+    monkeypatch.setattr(FaultKeywords, "raylets", lambda _: {})
+    monkeypatch.setattr(FaultKeywords, "_inject_fault_without_supervisor", lambda *given: durations.append(given[3]))
+    FaultKeywords(context).fault_should_be_repaired(FaultKind.FROZEN, Target("worker-1"), timedelta(seconds=5))
+    assert durations == [timedelta(seconds=15)]
