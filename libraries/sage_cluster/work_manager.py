@@ -20,7 +20,7 @@ from sage_cluster.errors import ConfigError, DeploymentError, NodeError, SshErro
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.job_retries import record_and_retry_failed_jobs
-from sage_cluster.on_node.protocol import ApplyWorkSpec, FailedJob, JobRetrySpec, PackageUploadSpec
+from sage_cluster.on_node.protocol import ApplyWorkSpec, FailedJob, FailedJobs, JobRetrySpec, PackageUploadSpec
 from sage_cluster.on_node.work import FALLBACK_WORK_ENV_KEY, MAX_PROBATION_FACTOR, WORK_CONFIG_FILE_NAME, apply_work
 from sage_cluster.on_node.work_packages import CHUNK_ENV_KEY, store_package_chunk
 
@@ -130,9 +130,16 @@ class WorkManager:
         The runs in ``run_ids_to_retry`` are submitted again. To retry runs, the caller must hold the cluster's lock.
         The runs in ``reported_run_ids`` are marked as reported, so that no failure is reported twice.
         """
+        return self.poll_jobs(reported_run_ids, run_ids_to_retry)["failed"]
+
+    def poll_jobs(self, reported_run_ids: Sequence[str] = (), run_ids_to_retry: Sequence[str] = ()) -> FailedJobs:
+        """Like `poll_and_retry_failed_jobs`, but also return whether all jobs have ended.
+
+        Raises NodeError or SshError.
+        """
         config, recorded_workloads = self._context.config.load(), self._get_recorded_workloads()
         if recorded_workloads and not recorded_workloads["jobs"]:
-            return []
+            return {"failed": [], "have_all_ended": True}
         retry_limits = (
             {name: job.get("retries", 0) for name, job in recorded_workloads["jobs"].items()}
             if recorded_workloads
@@ -148,7 +155,7 @@ class WorkManager:
         }
         if run_ids_to_retry:
             self._coordinator.check_lease_held()
-        return self._nodes.call(head, record_and_retry_failed_jobs, spec, 4 * config.cluster.answer_timeout)["failed"]
+        return self._nodes.call(head, record_and_retry_failed_jobs, spec, 4 * config.cluster.answer_timeout)
 
     def _upload_directories(self) -> dict[str, Any]:
         """Upload the local directories of the jobs and applications to the head.

@@ -49,16 +49,20 @@ def record_and_retry_failed_jobs(spec: JobRetrySpec) -> FailedJobs:
     failed_jobs: list[FailedJob] = []
     with lock_work_config_file(spec) as work_config:
         if raylet is None or work_config.get("applied_on") != raylet.node_id:
-            return {"failed": failed_jobs}
+            return {"failed": failed_jobs, "have_all_ended": False}
         ray_api = RayRestClient(spec, raylet, spec["answer_timeout"])
         # If the response to an earlier retry was lost, that run appears only in Ray's full job list.
         latest_runs = ray_api.fetch_latest_job_runs(None if spec["retry"] else work_config.get("runs"))
         succeeded_job_keys = read_succeeded_job_keys(spec)
         submission_id_by_job = {job_identity: run["submission_id"] for job_identity, run in latest_runs.items()}
         jobs = work_config["declared"]["jobs"]
+        have_all_ended = True
         for name, job in jobs.items():
+            if get_job_success_key(name, job) in succeeded_job_keys:
+                continue
             run = latest_runs.get(job_identity := get_job_identity(name, job))
-            if not run or run["status"] != "FAILED" or get_job_success_key(name, job) in succeeded_job_keys:
+            if not run or run["status"] != "FAILED":
+                have_all_ended &= bool(run and run["status"] in ("SUCCEEDED", "STOPPED"))
                 continue
             failure = _record_failure(spec, name, job_identity, run, raylet)
             if failure["run"] in spec["retry"] and not failure["is_final"] and not _is_driver_running(spec, run):
@@ -77,7 +81,7 @@ def record_and_retry_failed_jobs(spec: JobRetrySpec) -> FailedJobs:
                     "runs": [submission_id_by_job[job_identity] for job_identity in declared_job_identities],
                 },
             )
-    return {"failed": failed_jobs}
+    return {"failed": failed_jobs, "have_all_ended": have_all_ended and not spec["retry"]}
 
 
 def _record_failure(

@@ -328,9 +328,10 @@ class FailedJob(TypedDict):
 
 
 class FailedJobs(TypedDict):
-    """The configured jobs whose latest run has failed."""
+    """The configured jobs whose latest run has failed, and whether all configured jobs have ended."""
 
     failed: FailFastList[FailedJob]
+    have_all_ended: bool
 
 
 class WorkStatusResponse(TypedDict):

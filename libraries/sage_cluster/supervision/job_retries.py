@@ -13,6 +13,8 @@ from sage_cluster.waiting import Deadline
 from sage_cluster.work_manager import WorkManager
 
 FAILED_JOB_POLL_SECONDS = 5.0
+ENDED_JOB_POLL_SECONDS = 120.0
+"""The interval once all jobs have ended. Only an operation starts one again, and that triggers a poll at once."""
 log = logging.getLogger(__name__)
 
 
@@ -40,6 +42,7 @@ class JobRetrier:
         self._work_manager = WorkManager(self._context)
         self._retry_deadlines: dict[str, _RetryDeadlines] = {}
         self._next_poll_deadline = Deadline(0)
+        self._polled_intent_checksum = ""
 
     def poll_or_submit_retries(self, *, has_all_workers: bool) -> None:
         """Submit the job retries that are due. If none is due, poll for failed jobs.
@@ -52,13 +55,17 @@ class JobRetrier:
             if deadlines.backoff_deadline.has_expired()
             and (has_all_workers or deadlines.worker_wait_deadline.has_expired())
         ]
+        checksum = self._context.coordinator.intent.checksum
         if run_ids_to_retry:
             with self._repairer.hold_cluster_lock("work"):
                 self._handle_failures(self._work_manager.poll_and_retry_failed_jobs(run_ids_to_retry=run_ids_to_retry))
-        elif self._next_poll_deadline.has_expired():
-            self._next_poll_deadline = Deadline(FAILED_JOB_POLL_SECONDS)
+        elif self._next_poll_deadline.has_expired() or checksum != self._polled_intent_checksum:
+            self._next_poll_deadline, self._polled_intent_checksum = Deadline(FAILED_JOB_POLL_SECONDS), checksum
             try:
-                self._handle_failures(self._work_manager.poll_and_retry_failed_jobs())
+                jobs = self._work_manager.poll_jobs()
+                self._handle_failures(jobs["failed"])
+                if jobs["have_all_ended"] and not self._retry_deadlines:
+                    self._next_poll_deadline = Deadline(ENDED_JOB_POLL_SECONDS)
             except (NodeError, SshError) as error:  # the head's watcher reports an unresponsive head
                 log.debug("the declared jobs were not checked: %s", error)
 

@@ -321,6 +321,14 @@ def test_an_error_is_shown_in_whole_lines_without_colours_or_our_shell_code(ray,
     assert set(row["message"].splitlines()) - {"a whole line"} == {"no database"}
 
 
+@pytest.mark.parametrize(("status", "has_ended"), [("RUNNING", False), ("PENDING", False), ("SUCCEEDED", True)])
+def test_a_poll_tells_whether_all_jobs_have_ended(ray, status, has_ended):
+    ray.apply(etl="run")
+    ray.jobs[-1]["status"] = status
+    request = {**ray.spec, "limits": {}, "reported": [], "retry": []}
+    assert job_retries.record_and_retry_failed_jobs(request)["have_all_ended"] is has_ended
+
+
 def test_a_retry_that_was_not_stored_is_found(ray):
     ray.apply(etl="run")
     run, stored = fail(ray), cluster_files.read_json(ray.spec, work.WORK_CONFIG_FILE_NAME)

@@ -6,7 +6,9 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.context import ClusterContext
+from sage_cluster.coordination.intent import UNFINISHED_OPERATIONS_KEY, IntentCache
 from sage_cluster.errors import ConnectionLostError
+from sage_cluster.supervision import job_retries
 from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.maintenance import MaintenanceTasks
 from sage_cluster.supervision.repair import Repairer
@@ -28,3 +30,19 @@ def test_only_a_task_that_was_not_interrupted_has_failed(tmp_path, is_interrupte
     end_after_one_attempt = SimpleNamespace(wait=lambda _: tasks.stop())
     tasks._run_task_loop("work", task, end_after_one_attempt)
     assert [event["event"] for event in context.journal.last()] == events
+
+
+@pytest.mark.parametrize(("have_all_ended", "expected_polls"), [(False, 3), (True, 1)])
+def test_ended_jobs_are_polled_again_after_an_operation(tmp_path, monkeypatch, have_all_ended, expected_polls):
+    path, polls = tmp_path / "config.yaml", []
+    path.write_text("head: {host: head}\n")
+    answer = {"failed": [], "have_all_ended": have_all_ended}
+    monkeypatch.setattr(job_retries, "FAILED_JOB_POLL_SECONDS", 0)
+    monkeypatch.setattr(job_retries.WorkManager, "poll_jobs", lambda _: polls.append(1) or answer)
+    retrier = job_retries.JobRetrier(Repairer(ClusterContext.of(ConfigManager(path))))
+    for _ in range(3):
+        retrier.poll_or_submit_retries(has_all_workers=True)
+    assert len(polls) == expected_polls
+    IntentCache(path).add("head", {UNFINISHED_OPERATIONS_KEY: (1, 0, "", "a colleague")})
+    retrier.poll_or_submit_retries(has_all_workers=True)
+    assert len(polls) == expected_polls + 1
