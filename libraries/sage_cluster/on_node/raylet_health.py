@@ -13,19 +13,22 @@ HEALTH_QUERY_TIMEOUT_SECONDS = 2.0
 HEALTH_CHECK_RPC_PATH = "/grpc.health.v1.Health/Check"
 
 
-def get_raylet_health(temp_dir: str, raylet: Process | None) -> str:
+def get_raylet_health(temp_dir: str, raylet: Process | None, if_agent_is_busy: str = "ok") -> str:
     """Return the raylet's health: "ok", "hung", "files missing", "unknown", or "none" if there is no raylet.
 
     An open port does not prove that the raylet works, so the health endpoint of Ray's dashboard agent is queried.
+    ``if_agent_is_busy`` is returned if the raylet answers but its agent does not.
     """
     if raylet is None:
         return "none"
     if raylet.state == "T":
         return "hung"
-    return FILES_MISSING_STATUS if has_missing_session_files(raylet) else _query_health_through_agent(temp_dir, raylet)
+    if has_missing_session_files(raylet):
+        return FILES_MISSING_STATUS
+    return _query_health_through_agent(temp_dir, raylet, if_agent_is_busy)
 
 
-def _query_health_through_agent(temp_dir: str, raylet: Process) -> str:
+def _query_health_through_agent(temp_dir: str, raylet: Process, if_agent_is_busy: str) -> str:
     session_dir = raylet.external_session_dir or f"{temp_dir}/{raylet.session}"
     try:
         with open(f"{session_dir}/dashboard_agent_listen_port_{raylet.node_id}") as file:
@@ -39,7 +42,7 @@ def _query_health_through_agent(temp_dir: str, raylet: Process) -> str:
         is_agent_suspended = any(
             process.role == "agent" and process.state == "T" for process in find_session_processes(temp_dir)
         )
-        return "ok" if not is_agent_suspended and _answers_grpc_health_check(raylet) else "hung"
+        return if_agent_is_busy if not is_agent_suspended and _answers_grpc_health_check(raylet) else "hung"
     except ValueError:
         return "hung"
     except OSError:

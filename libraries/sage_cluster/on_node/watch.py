@@ -42,6 +42,8 @@ DISABLE_FRONTEND_FLAG = "--disable-frontend"
 """The flag that Ray (2.60) passes to the dashboard process when the dashboard is disabled."""
 OOM_KILL_LOOKBACK_HEARTBEATS = 3
 """A process exit is reported as a possible OOM kill if the OOM killer acted within this many heartbeats."""
+MAX_AGENT_BUSY_SECONDS = 300.0
+"""An agent that is silent for this long hangs. Starting a job blocks it too, but never for minutes."""
 STDIN_FD = 0
 # pidfd_open fails with ESRCH for an unused pid, and with ENOENT (EINVAL before Linux 6.9) for a thread's id.
 NO_SUCH_PROCESS_ERRNOS = {errno.ESRCH, errno.ENOENT, errno.EINVAL}
@@ -60,6 +62,7 @@ class RayProcessMonitor:
         """The watched processes, keyed by pidfd or, without one, by negated pid."""
         self._recent_oom_counts = [count_oom_kills()] * OOM_KILL_LOOKBACK_HEARTBEATS
         self._raylet_health = "none"
+        self._agent_busy_since: float | None = None
         self._ray_nodes: list[RayNodeInfo] | None = None
 
     def run(self) -> None:
@@ -206,7 +209,7 @@ class RayProcessMonitor:
         raylet = next((process for process in processes if process.role == "raylet"), None)
         if raylet and (current_stat := read_process_stat(raylet.pid)):
             raylet.state = current_stat.state  # the raylet may have resumed since it was found suspended
-        self._raylet_health = get_raylet_health(self._spec["temp_dir"], raylet)
+        self._raylet_health = self._query_raylet_health(raylet)
         gcs = next((process for process in processes if process.role == "gcs"), None)
         # Without a working dashboard, each query would start a Python process, which is slow on a busy head. Workers
         # that joined meanwhile would be missing from the last result, and the supervisor would kill them.
@@ -214,6 +217,14 @@ class RayProcessMonitor:
             process.role == "dashboard" and DISABLE_FRONTEND_FLAG not in process.argv for process in processes
         )
         self._ray_nodes = self._query_ray_nodes(gcs) if gcs and self._spec["dashboard"] and has_dashboard else None
+
+    def _query_raylet_health(self, raylet: Process | None) -> str:
+        health = get_raylet_health(self._spec["temp_dir"], raylet, if_agent_is_busy="busy")
+        if health != "busy":
+            self._agent_busy_since = None
+            return health
+        self._agent_busy_since = self._agent_busy_since or time.monotonic()
+        return "hung" if time.monotonic() - self._agent_busy_since >= MAX_AGENT_BUSY_SECONDS else "ok"
 
     def _query_ray_nodes(self, gcs: Process) -> list[RayNodeInfo] | None:
         try:

@@ -12,11 +12,13 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
+from sage_cluster.on_node import raylet_health
 from sage_cluster.on_node import watch as watch_module
 from sage_cluster.on_node.processes import read_process_stat
 from sage_cluster.on_node.sessions import DASHBOARD_COMMAND_FILE, Process
@@ -110,6 +112,24 @@ def test_a_raylet_that_was_stopped_when_it_was_found_and_goes_on_does_not_hang(t
             assert watching._build_heartbeat()["health"] == "unknown"
         finally:
             child.kill()
+
+
+def test_an_agent_that_stays_silent_for_minutes_hangs(tmp_path, monkeypatch):
+    def check_at(seconds, is_silent=True):
+        def query(*_):
+            if is_silent:
+                raise TimeoutError
+
+        monkeypatch.setattr(raylet_health, "http_get", query)
+        monkeypatch.setattr(watch_module, "time", SimpleNamespace(monotonic=lambda: seconds))
+        watching._refresh_health_and_nodes()
+        return watching._build_heartbeat()["health"]
+
+    monkeypatch.setattr(raylet_health, "_answers_grpc_health_check", lambda _: True)
+    (tmp_path / "dashboard_agent_listen_port_").write_text("1")
+    watching = watch_of(os.getpid(), "raylet", tmp_path)
+    assert [check_at(1), check_at(200), check_at(250, is_silent=False), check_at(400)] == ["ok"] * 4
+    assert check_at(701) == "hung"
 
 
 def test_a_dashboard_that_ended_while_nobody_watched_comes_back(tmp_path: Path) -> None:
