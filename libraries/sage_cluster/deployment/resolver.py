@@ -18,6 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from packaging.requirements import Requirement
+from packaging.specifiers import SpecifierSet
 from packaging.version import VERSION_PATTERN
 
 from sage_cluster.deployment.indexes import IndexSettings
@@ -32,9 +33,14 @@ DEPENDENCY_ERROR_ADVICE = (
     "or correct the project or its requirements (a constraint is what the node has installed, "
     "unless deploy.replaceable names it)"
 )
+RAY_PIN_ADVICE = (
+    "a deployment cannot replace Ray: let the requirement allow ray=={}, "
+    "or upgrade the cluster to the required release first"
+)
 UV_COMPILE_COMMAND = (*UV_COMMAND, "pip", "compile", "--python", sys.executable, "--format=pylock.toml", "--no-cache")
 _PACKAGE_NAME_PATTERN = re.compile(r"[0-9a-z]([0-9a-z-]*[0-9a-z])?")
 _PACKAGE_VERSION_PATTERN = re.compile(VERSION_PATTERN, re.VERBOSE | re.IGNORECASE)
+_RAY_REQUIREMENT_PATTERN = re.compile(r"(?<![\w-])ray(?:\[[\w,-]+\])?((?:,?(?:[<>]=?|[=!]=)\d+(?:\.\d+)*)+)")
 _MISSING_EXTRA_PATTERN = re.compile(r"The package `([\w.-]+)[^`]*` does not have an extra")
 _OWN_SOURCE_PATTERN = re.compile(r"conflicting URLs for package `([\w.-]+)")
 
@@ -85,6 +91,8 @@ class Resolver:
                     replaced |= names
                     if names:
                         continue
+                    if "ray" in versions and _excludes_ray(error.what, versions["ray"]):
+                        error.fix = RAY_PIN_ADVICE.format(versions["ray"])
                     for name in sorted(versions.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what)):
                         error.what += f"\nthe {'lock' if name in self.locked else 'node'} has {name}=={versions[name]}"
                     raise
@@ -156,6 +164,12 @@ class Resolver:
                 for n, url in enumerate(urls)
             ),
         ]
+
+
+def _excludes_ray(uv_message: str, version: str) -> bool:
+    """Return whether uv's explanation of a conflict quotes a requirement on Ray that excludes this version."""
+    specifiers = _RAY_REQUIREMENT_PATTERN.findall(uv_message)
+    return any(not SpecifierSet(one).contains(version, prereleases=True) for one in specifiers)
 
 
 def _write_stub_wheel(directory: str, name: str, version: str) -> str:

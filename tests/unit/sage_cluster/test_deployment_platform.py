@@ -118,6 +118,16 @@ def test_another_version_than_the_node_has_is_refused(tmp_path: Path, wheels: Pa
     assert any(wheel.name.startswith("needed-2") for wheel in replacing)
 
 
+@pytest.mark.parametrize("pin", ["ray==2.9.0", "ray>=2.1,<2.10"])
+def test_the_advice_for_a_pin_of_another_ray_names_the_release(tmp_path, wheels, pin):
+    project = read_wheel(make_wheel(tmp_path, requires=(pin,)))
+    with pytest.raises(DeploymentError) as caught:
+        WheelCache(tmp_path / "cache", wheels).fetch_dependencies(
+            project, replace(HERE, installed=(("ray", "2.61.0"),))
+        )
+    assert "allow ray==2.61.0" in caught.value.fix
+
+
 def test_the_same_requirements_are_resolved_once(tmp_path: Path, wheels: Path) -> None:
     cache = WheelCache(tmp_path / "cache", wheels)
     first = cache.fetch_dependencies(read_wheel(make_wheel(tmp_path, requires=("needed",))), HERE)
