@@ -19,6 +19,7 @@ from sage_cluster.config.edit import are_strictly_equal, edit_yaml, to_plain_dat
 from sage_cluster.config.exposure import generate_token_path
 from sage_cluster.config.foreign import convert_foreign_file, make_foreign_format_error, read_foreign_file
 from sage_cluster.config.importers.ansible_ini import is_ini_inventory
+from sage_cluster.config.locations import find_default_path
 from sage_cluster.config.schema import RENAMED_KEYS, Config
 from sage_cluster.config.workers import (
     DEFAULT_SSH_PORT,
@@ -33,11 +34,6 @@ from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.state.writing import ConcurrentWriteError, get_file_version, lock_for_writing, write_text_atomically
 
 LOCK_TIMEOUT_SECONDS = 10.0
-DEFAULT_CONFIG_PATHS = ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
-"""The default locations of the configuration file, in order of preference.
-
-If neither file exists, the first path is used. The second path is the default of newer SAGE releases.
-"""
 COMMENTED_TOKEN_PATH_LINE = "# auth_token_path: ~/.sage/token"  # noqa: S105 - a comment of the first file
 ENABLE_AUTH_FALLBACK_LINE = "auth_fallback: true         # a Ray before 2.52, which has no tokens, starts without one"
 
@@ -61,7 +57,7 @@ class ConfigManager:
     ) -> None:
         if config_path is not None and not os.fspath(config_path):
             raise ConfigError("the path of the configuration file is empty", fix="name a file, or leave it out")
-        selected_path = config_path or os.environ.get("SAGE_CONFIG") or _find_default_path()
+        selected_path = config_path or os.environ.get("SAGE_CONFIG") or find_default_path()
         self._path = Path(os.path.abspath(os.path.expanduser(selected_path)))  # noqa: PTH100, PTH111 - keeps symbolic links
         self._lock_timeout = lock_timeout
         self._cache_entry: tuple[tuple[int, ...], Document, Config] | None = None
@@ -358,11 +354,6 @@ class ConfigManager:
         # The copy expands YAML aliases, so that changing one value cannot change another.
         data: ConfigData = to_plain_data(document.data, self._path)
         return data
-
-
-def _find_default_path() -> str:
-    existing_paths = (path for path in DEFAULT_CONFIG_PATHS if os.path.exists(os.path.expanduser(path)))  # noqa: PTH110, PTH111 - these never raise
-    return next(existing_paths, DEFAULT_CONFIG_PATHS[0])
 
 
 def _locate_worker_lists(data: ConfigData) -> list[tuple[ConfigData, str]]:

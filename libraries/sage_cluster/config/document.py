@@ -11,6 +11,7 @@ from yaml.constructor import SafeConstructor
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from sage_cli.yaml_reader import DEFAULT_YAML_ERROR_ADVICE, MAX_YAML_BYTES, YamlReader, get_short_tag
+from sage_cluster.config.locations import suggest_project_file
 from sage_cluster.config.typed import YamlScalar, apply_schema_types
 from sage_cluster.errors import ConfigError, ConfigNotFoundError
 from sage_cluster.state.writing import make_file_error
@@ -56,11 +57,13 @@ def read_text(path: Path) -> str:
     try:
         return _YAML_READER.read_text(path)
     except FileNotFoundError as error:
-        raise ConfigNotFoundError(
+        not_found = ConfigNotFoundError(
             "there is no configuration file",
             where=str(path),
             fix="create one with 'sage-cluster config init', or point SAGE_CONFIG to another file",
-        ) from error
+        )
+        not_found.fix = suggest_project_file(path) + not_found.fix
+        raise not_found from error
     except OSError as error:
         raise make_file_error("be opened" if error.filename else "be read", path, error) from error
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from sage_cluster.config.document import parse
 from sage_cluster.config.edit import edit_yaml
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.errors import ConfigError
+from sage_cluster.errors import ConfigError, ConfigNotFoundError
 
 TEXT = """\
 # top
@@ -202,3 +202,20 @@ def test_any_change_of_any_values(old: dict[str, Any], new: dict[str, Any], flow
     document = parse(path, yaml.safe_dump(old, default_flow_style=flow, allow_unicode=True))
     changed = edit_yaml(document.text, document.root, document.data, new)
     assert parse(path, changed).data == new
+
+
+@pytest.mark.parametrize(("marker", "cwd"), [(".git", "src/deep"), ("pyproject.toml", "src"), ("README", ".")])
+def test_sages_file_in_the_project_is_named_but_not_read(tmp_path, monkeypatch, marker, cwd):
+    project = tmp_path / "my project"
+    for directory in ("config", cwd):
+        (project / directory).mkdir(parents=True, exist_ok=True)
+    (project / marker).touch()
+    (project / "config/cluster.yaml").write_text("head: {host: theirs}\n")
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("SAGE_CONFIG", raising=False)
+    monkeypatch.chdir(project / cwd)
+    with pytest.raises(ConfigNotFoundError, match=f"--config '{project}/config/cluster.yaml'"):
+        ConfigManager().load()
+    with pytest.raises(ConfigNotFoundError) as caught:
+        ConfigManager(tmp_path / "mistyped.yaml").load()
+    assert "cluster.yaml" not in str(caught.value)
