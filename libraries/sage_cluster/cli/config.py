@@ -192,7 +192,10 @@ def config_diff(call: CliInvocation) -> None:
         for key, value in _load_flat_settings(call.config_manager).items()
         if value != default_values.get(key) and not (value in EMPTY_VALUES and default_values.get(key) in EMPTY_VALUES)
     }
-    rows = [(key, _format_value(value), _format_value(default_values.get(key))) for key, value in settings.items()]
+    rows = [
+        (key, _format_value(_omit_empty_fields(value)), _format_value(default_values.get(key)))
+        for key, value in settings.items()
+    ]
     print_json_or_text(settings, lambda: print_table(("KEY", "VALUE", "DEFAULT"), rows))
 
 
@@ -238,6 +241,13 @@ def _load_flat_settings(manager: ConfigManager) -> dict[str, Any]:
     from sage_cluster.config.reference import flatten_config
 
     return flatten_config(manager.load())
+
+
+def _omit_empty_fields(value: object) -> object:
+    """Return a setting without the unset fields of its entries. A worker has about twenty of them."""
+    if isinstance(value, dict):
+        return {key: _omit_empty_fields(item) for key, item in value.items() if item not in (None, [], {})}
+    return [*map(_omit_empty_fields, value)] if isinstance(value, list) else value
 
 
 def _format_value(value: object) -> str:

@@ -70,6 +70,7 @@ def test_the_list_has_every_key_and_the_diff_only_what_was_changed(config: Path)
     assert every["ssh.retries"] == 3
     changed = json.loads(call("--config", config, "config", "diff", "--json").stdout)
     assert list(changed) == ["head.host", "head.head_port", "workers_ssh_hosts"]
+    assert '"num_gpus": null' not in call("--config", config, "config", "diff").stdout
 
 
 def test_the_diff_has_a_setting_of_nothing(config: Path) -> None:
