@@ -40,8 +40,8 @@
   caught_by: configuration / Invalid Settings Leave The File Unchanged
 - name: $SAGE_CONFIG goes before --config
   file: config_manager.py
-  find: "config_path or os.environ.get(\"SAGE_CONFIG\") or _find_default_path()"
-  put: "os.environ.get(\"SAGE_CONFIG\") or config_path or _find_default_path()"
+  find: "config_path or os.environ.get(\"SAGE_CONFIG\") or find_default_path()"
+  put: "os.environ.get(\"SAGE_CONFIG\") or config_path or find_default_path()"
   harm: "`sage-cluster --config other.yaml stop` stops the cluster that the environment names, not the one asked for."
   caught_by: configuration / Commands Handle Unusual Configuration Files
 - name: what an editor saved during an update is overwritten
@@ -100,7 +100,7 @@
   caught_by: configuration / Concurrent Edit In A Text Editor Is Not Lost
   subtle: true
 - name: cluster.yaml of the newer SAGE counts before config.yaml
-  file: config_manager.py
+  file: config/locations.py
   find: ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
   put: ("~/.sage/cluster.yaml", "~/.sage/config.yaml")
   harm: Without --config, stop ends the cluster of another file than the day before.
