@@ -30,7 +30,8 @@ Failed Job Is Retried When Its Worker Recovers
     When Simulate Failure    worker-1
     Then Job Or Service State Should Be    0    SUCCEEDED
     And Job Run Count Should Be    etl    head    2
-    And Command Should Exit With    0    status    last error: ray.exceptions
+    And Command Should Exit With    0    status    2 of 2
+    And Command Should Exit With    0    journal --last 50    job failed    ray.exceptions
     And Wait Until Events Are Received    work    job_failed
     And Metrics Should Contain    sage_cluster_job_failures_total{job_name="etl"} 1.0
 
