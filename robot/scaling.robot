@@ -67,12 +67,14 @@ Busy Worker Is Removed After The Drain Timeout
     And Node Should Be Clean    ${SPARE}
 
 Rolling Restart Warns That It Interrupted Work
+    [Setup]    Set Up A Test Of The Command Line
     Given Start Driver Script    work_on_node.py    worker-1    100
     And Configure    cluster.drain_timeout    2
     Then Command Should Exit With    0    worker restart --rolling worker-1    worker-1: still in use after 2 s
 
 Rolling Restart Lets A Busy Worker Finish Its Work
     [Documentation]    The task may not be retried: a retry would hide that its worker was stopped without a drain.
+    [Setup]    Set Up A Test Of The Command Line
     ${before}=    Get Raylet Identity    worker-1
     Given Start Driver Script    work_on_node.py    worker-1    15
     When Command Should Exit With    0    worker restart --rolling worker-1
@@ -206,6 +208,7 @@ Ray Rejects A Mismatched Worker Even If The Version Check Is Disabled
     Then Adding A Worker That Uses Conda Should Be Refused    wrong ray version    Version mismatch
 
 Scaling During Another Operation Requires The Wait Option
+    [Setup]    Set Up A Test Of The Command Line
     Given Start Background Operation    scale    add    ${SPARE}
     And Background Operation Should Print    ${SPARE}: starting
     Then Run Keyword And Expect Error    *busy*add worker ${SPARE}*    Scale The Cluster    remove    worker-2
@@ -217,6 +220,7 @@ Scaling During Another Operation Requires The Wait Option
     And Node Should Be Clean    ${SPARE}
 
 Rolling Restart Triggers No Repair
+    [Setup]    Set Up A Test Of The Command Line
     Given Enable Automatic Repair
     And Start Driver Script    rounds_until_told.py
     When Start Background Operation    restart    --rolling
@@ -276,6 +280,12 @@ Set Up The Lab For Scaling Tests
 Ensure The Cluster Is Running With Two Workers
     [Documentation]    Ensures that the head and two workers run, and no other node does.
     Ensure Only The Given Workers Are Running    @{WORKERS}
+
+Set Up A Test Of The Command Line
+    [Documentation]    The test runs ``sage-cluster`` itself, so its result says nothing about another tool's commands.
+    ${managers}=    Get Variable Value    $MANAGERS    %{SAGE_MANAGERS=}
+    Skip If    $managers.endswith((".yaml", ".yml"))    the managers ${managers} have no command for this test
+    Ensure The Cluster Is Running With Two Workers
 
 Ensure Only The Given Workers Are Running
     [Documentation]    Ensures that the head and these workers run, and no other node of the lab does.

@@ -28,11 +28,12 @@ from sage_cluster.config.workers import parse_workers
 from sage_cluster.progress import ProgressCallback
 from sage_lab.errors import YamlFileError
 from sage_lab.yaml_file import read_yaml
+from sage_results.recording.verdict import InfraError
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 
 OperationName = Literal[
     "start", "stop", "restart", "add", "remove", "start head", "stop head", "start workers", "stop workers",
-    "restart workers",
+    "restart workers", "prepare",
 ]  # fmt: skip
 REQUIRED_OPERATIONS: tuple[OperationName, ...] = ("start", "stop")
 MAX_ERROR_OUTPUT_LINES = 6
@@ -47,7 +48,7 @@ class ManagerDefinition(BaseModel):
     """The schema of a YAML file that defines a cluster manager through shell commands.
 
     ``files`` holds templates of the files that the commands read. If ``commands`` has no ``restart`` entry, a restart
-    runs ``stop`` and then ``start``.
+    runs ``stop`` and then ``start``. A ``prepare`` entry runs once, before the first operation.
 
     ``timeout`` is a command's time limit in seconds. ``settle_timeout`` is how many seconds to wait, after a command
     succeeds, for the nodes to reach the expected state. ``ignores`` lists the configuration keys that this manager does
@@ -103,6 +104,7 @@ class CommandBasedManager:
         self._builtin_manager = ClusterManager(config, report=report)
         self.status_cluster, self.close = self._builtin_manager.status_cluster, self._builtin_manager.close
         self._working_directory = config.path.parent / "managers"
+        self._is_prepared = "prepare" not in self._definition.commands
         head, workers = self._builtin_manager.head, self._builtin_manager.workers
         self.head = SimpleNamespace(
             start=lambda: self._run_operation("start head", [self._head_host], NodeState.RUNNING),
@@ -148,6 +150,7 @@ class CommandBasedManager:
         The configuration is updated only for the workers on which the command succeeded.
         """
         self._skip_unless_defined(action)
+        self._prepare_once()
         workers = [(worker.host, worker.port) for worker in parse_workers(address)]
         newly_configured_workers = [
             worker for worker in workers if action == "add" and self.config.add_worker_ssh_host(*worker)
@@ -186,6 +189,7 @@ class CommandBasedManager:
         self, operation_name: OperationName, node_names: Sequence[str], expected_state: NodeState
     ) -> OperationResult:
         self._skip_unless_defined(operation_name)
+        self._prepare_once()
         states_before = self._query_states(node_names)
         start_time = time.monotonic()
         command_error_message = self._run_command(operation_name, node_names)
@@ -213,6 +217,12 @@ class CommandBasedManager:
             for name, (state, node_id) in states_after.items()
         )
         return OperationResult(operation_name, tuple(node_results), elapsed_seconds, command_error_message)
+
+    def _prepare_once(self) -> None:
+        """Run the ``prepare`` command. Raises InfraError if it fails, because that is no fault of the manager."""
+        if not self._is_prepared and (error_message := self._run_command("prepare", [])):
+            raise InfraError(f"{self._definition_path}: {error_message}")
+        self._is_prepared = True
 
     def _skip_head_restart(self) -> NoReturn:
         raise SkipExecution(f"the managers {self._definition_path.stem} have no command for restarting the head")
@@ -274,6 +284,7 @@ class CommandBasedManager:
         template_variables = {
             **self.config.load().model_dump(),
             "config": self.config.path,
+            "cwd": Path.cwd(),
             "workers": worker_hosts_after_operation,
             "nodes": node_names,
         }

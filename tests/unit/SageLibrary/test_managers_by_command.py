@@ -13,6 +13,7 @@ import pytest
 from robot.api import SkipExecution
 
 from sage_cluster import ConfigManager, NodeState
+from sage_results.recording.verdict import InfraError
 from SageLibrary.managers import by_command
 from SageLibrary.managers.by_command import CommandBasedManager, ManagerDefinition, ManagersError
 
@@ -99,6 +100,45 @@ def test_nodes_may_settle_after_the_command(tmp_path: Path, observer: Observer) 
     observer.states = [all_nodes(NodeState.STOPPED), all_nodes(NodeState.STOPPED), all_nodes(NodeState.RUNNING)]
     assert mine.start_cluster().success
     assert observer.states == [all_nodes(NodeState.RUNNING)]
+
+
+def test_a_failed_preparation_is_not_blamed_on_the_managers(tmp_path, observer):
+    mine = managers(tmp_path, commands(prepare="echo run >> runs; test -e ready", add="true") + "settle_timeout: 0\n")
+    with pytest.raises(InfraError, match="'prepare' ended with status 1"):
+        mine.scale_cluster("add", "w3")
+    assert mine.config.get_workers_ssh_hosts() == [("w1", 22), ("w2", 22)]
+    (tmp_path / "managers/ready").touch()
+    assert [mine.stop_cluster().success, mine.stop_cluster().success] == [True, True]
+    assert (tmp_path / "managers/runs").read_text() == "run\n" * 2
+
+
+@pytest.mark.parametrize(
+    ("head_code", "has_stand_in", "expected"),
+    [
+        (None, True, "expected a release of isage-cli"),
+        ("flownet node start", True, "does not start Ray"),
+        ("ray start --head", False, "only on nodes that the lab has made; head is none"),
+    ],
+)
+def test_sage_is_refused_before_its_code_runs(tmp_path, observer, monkeypatch, head_code, has_stand_in, expected):
+    programs = {
+        "no-download": 'mkdir -p "$PWD/packages"',
+        "ssh": f'echo "$@" >> ssh-calls; exit {int(not has_stand_in)}',
+    }
+    for name, code in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{code}\n")
+        (tmp_path / name).chmod(0o755)
+    if head_code:
+        (code_directory := tmp_path / "my sage/packages/sage-cli/src/sage/cli").mkdir(parents=True)
+        (code_directory / "head.py").write_text(head_code)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setenv("SAGE_FETCH_PREFIX", "no-download")
+    monkeypatch.setenv("SAGE_SOURCE", "my sage")
+    mine = managers(tmp_path, next(path for path in SHIPPED if path.stem == "sage").read_text(encoding="utf-8"))
+    with pytest.raises(InfraError, match=expected):
+        mine.start_cluster()
+    assert not any("main.py" in path.read_text() for path in tmp_path.glob("managers/ssh-calls"))
 
 
 def test_a_command_that_hangs_is_ended(tmp_path: Path, observer: Observer) -> None:
