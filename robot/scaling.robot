@@ -107,10 +107,11 @@ Three Workers Join In One Operation
 Unreachable Worker Does Not Block Others From Joining
     [Tags]    destructive
     Given Inject Fault    unplugged    worker-2
-    When Scale The Cluster    add    worker-1    worker-2    no-such-node
+    When Scale The Cluster    add    ${SPARE}    worker-1    worker-2    no-such-node
     Then The Operation Should Fail    worker-2    no-such-node
-    And The Configured Workers Should Be    @{WORKERS}
+    And The Configured Workers Should Be    @{WORKERS}    ${SPARE}
     And Node Should Be    worker-1    running
+    And Node Should Be    ${SPARE}    running
     When Stop Workers    worker-2
     Then The Operation Should Fail    worker-2
 

@@ -8,7 +8,6 @@ ignores:
   - worker.num_gpus
   - worker.object_store_memory
   - worker.log_dir
-  - remote.ray_command
   - cluster.drain_timeout
   - cluster.stop_timeout
   - cluster.start_concurrency
@@ -16,6 +15,7 @@ ignores:
 files:
   ssh_config: |
     Host *
+      ConnectTimeout {{ ssh.connect_timeout | round(0, "ceil") | int }}
       User {{ ssh.user }}
       IdentityFile "{{ ssh.key_path }}"
       UserKnownHostsFile "{{ ssh.known_hosts }}"
