@@ -80,7 +80,10 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
         "work": (suite("work"), suite("services")),
         "try": (integration("try", "sage_test/test_*.py"),),
         "environment": (suite("environment"),),
-        "guides": (integration("guides", "*/test_guide_followed.py", "*/test_application_verdicts.py"),),
+        "guides": (
+            integration("guides", "*/test_guide_followed.py", "*/test_application_verdicts.py", "test_tutorials.py"),
+        ),
+        "sage": (integration("sage", "test_sage_managers.py"),),
         "training": (suite("training"),),
         "lab": (integration("lab", "**/test_*.py"),),
     }
