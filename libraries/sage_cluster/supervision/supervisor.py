@@ -273,7 +273,9 @@ class Supervisor:
             self._watchers.pop(name).stop()
             del self._records_by_node[name]
             self._recovering_names.discard(name)
-            stop_time_ms = self._context.coordinator.intent.get_node_entry(name)[0]
+            intent = self._context.coordinator.intent
+            # A node that only left the file still has the entry of its start.
+            stop_time_ms = intent.get_node_entry(name)[0] if intent.is_marked_stopped(name) else 0
             self._journal.record("let go", node=name, stopped_at=stop_time_ms / 1000)
         if removed_names:
             self._has_unpublished_changes = True
