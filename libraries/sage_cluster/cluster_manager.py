@@ -280,6 +280,13 @@ class ClusterManager:
                 "recovery.enabled is false, so nothing would be repaired", where=str(self.config.path), fix=fix
             )
 
+        if on_head and (self._shared_config.load().image_lock or self._shared_config.load().requested_images.sections):
+            raise ConfigError(
+                "'supervisor install --on head' is not supported with an image",
+                where=str(self.config.path),
+                fix="run 'sage-cluster supervisor install' on a controller, which may be the head's machine",
+            )
+
         def install() -> list[NodeResult | OperationResult]:
             if not on_head:
                 return [*LocalService(self._context).install()]

@@ -9,14 +9,16 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from sage_cluster.config.environment import (
-    PYTHON_AND_RAY_VERSION_KEYS,
+    ENVIRONMENT_KEYS,
     EnvironmentSelection,
     describe_environment,
     has_requested_versions,
 )
+from sage_cluster.config.images import IMAGE_ENVIRONMENT_PREFIX
 from sage_cluster.context import ClusterContext
 from sage_cluster.deployment_manager import DeploymentManager
 from sage_cluster.environment.deployed_code import DeployedCode
+from sage_cluster.environment.images import has_moved_tag, prepare_image
 from sage_cluster.environment.installer import Installer
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.errors import DeploymentError, NodeError
@@ -54,6 +56,9 @@ class EnvironmentRollout:
             self._choose_target_environment(save_lockfile=False)
 
         def plan_installation(node: RayNode) -> Mapping[str, object]:
+            if self.target_environment.startswith(IMAGE_ENVIRONMENT_PREFIX):
+                prepare_image(self._context, node, may_pull=False)
+                return {}
             needs_no_install = (
                 not self.target_environment
                 or NodeEnvironment(self._context, node, self.target_environment).query_installation_state().is_installed
@@ -145,7 +150,7 @@ class EnvironmentRollout:
                 self.installer.save_environment_selection(environment_selection.model_copy(update={"is_proven": True}))
                 self.installer.drop_unused_lockfiles()
             if has_requested_versions(self.target_environment, self._context.config.load()):
-                self._context.coordinator.record_applied_edits(PYTHON_AND_RAY_VERSION_KEYS.__contains__)
+                self._context.coordinator.record_applied_edits(ENVIRONMENT_KEYS.__contains__)
             self.installer.activate_environment(node for node in self._nodes if node.name not in self._failures_by_node)
         return results
 
@@ -159,10 +164,14 @@ class EnvironmentRollout:
 
     @property
     def _nodes(self) -> list[RayNode]:
-        return [self._head, *get_worker_nodes(self._context.config.load())]
+        config = self._context.config.load()
+        if self.target_environment.startswith(IMAGE_ENVIRONMENT_PREFIX):
+            config = self._context.config.load_for_environment(self.target_environment)
+        return [get_head_node(config), *get_worker_nodes(config)]
 
     def _choose_target_environment(self, *, save_lockfile: bool = True) -> None:
-        if not has_requested_versions(self.target_environment, self._context.config.load()):
+        is_requested = has_requested_versions(self.target_environment, self._context.config.load())
+        if not is_requested or has_moved_tag(self._context):
             self._was_head_running = self.installer.is_head_running()
             if self._is_restart or not self._was_head_running:
                 self.target_environment = self.installer.resolve_requested_environment(save_lockfile=save_lockfile)
@@ -202,7 +211,10 @@ class EnvironmentRollout:
         start_cluster: ClusterAction,
         stop_cluster: ClusterAction,
     ) -> list[OperationResult]:
-        self._context.report("cluster", f"returning to {describe_environment(previous_environment)}")
+        failed, restored = map(
+            self._context.config.describe_environment, (self.target_environment, previous_environment)
+        )
+        self._context.report("cluster", f"returning to {restored}")
         self._context.journal.record(
             "environment rolled back", failed=self.target_environment, restored=previous_environment
         )
@@ -211,9 +223,8 @@ class EnvironmentRollout:
         results = start_cluster()
         outcome_text = "runs again" if all(result.success for result in results) else "has problems too"
         rollback_error = NodeError(
-            f"it did not come up with {describe_environment(self.target_environment)}, and {outcome_text} with "
-            f"{describe_environment(previous_environment)}",
+            f"it did not come up with {failed}, and {outcome_text} with {restored}",
             where="cluster",
-            fix="correct the cause and restart, or set cluster.python_version and cluster.ray_version back",
+            fix="correct the cause and restart, or restore the image or cluster.python_version and cluster.ray_version",
         )
         return [*results, OperationResult("change environment", error="\n".join([*reasons, str(rollback_error)]))]

@@ -50,9 +50,18 @@ class HeadManager:
         ``wait`` is the number of seconds to wait for another operation to end. Raises ClusterBusyError or ConfigError.
         """
         validate_operation_options(wait=wait, fence=fence, recover=recover)
-        return self._run_operation(
-            "start", wait, lambda: [start_head(self._context, StartRequest(fence, recover)).result]
-        )
+
+        def start() -> list[OperationResult]:
+            config = self._config.load()
+            if config.requested_images.sections and not config.image_lock and not self.status().processes:
+                raise NodeError(
+                    "the cluster has not switched to the configured image yet, so Ray would run outside of it",
+                    where=config.head.host,
+                    fix="run 'sage-cluster start' once",
+                )
+            return [start_head(self._context, StartRequest(fence, recover)).result]
+
+        return self._run_operation("start", wait, start)
 
     def start_in_stages(self, *, on_stage: Callable[[str], None], fence: bool = False) -> OperationResult:
         """Deprecated: use `start`."""

@@ -24,7 +24,7 @@ EMPTY_VALUES: tuple[object, ...] = (None, [], {})
 """Values that all mean "not set" in a configuration file. 0 and false are real values."""
 INVALID_VALUE_PLACEHOLDER = "an invalid value"
 KEYS_REQUIRING_RAY_RESTART = (
-    *("cluster.keepalive", "cluster.python_version", "cluster.ray_version"),
+    *("cluster.keepalive", "cluster.image", "cluster.python_version", "cluster.ray_version"),
     *("head", "worker", "remote", "worker_groups", "workers_ssh_hosts", "ssh.workers"),
     *("cluster.auth_token_path", "recovery.keep_workers"),
 )

@@ -99,6 +99,7 @@ def _wrap_in_ray_environment(node: RayNode, remote_command: list[str]) -> str:
 
     The wrapper always uses sh, because the syntax for setting variables differs between shells.
     """
+    from sage_cluster.nodes.container import build_container_command
     from sage_cluster.nodes.program import build_command_line
     from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON
     from sage_cluster.on_node.shell_environ import export_environ
@@ -111,5 +112,8 @@ def _wrap_in_ray_environment(node: RayNode, remote_command: list[str]) -> str:
         if remote_command
         else [LOAD_RAY_ENV_SCRIPT + LOGIN_SHELL_SCRIPT, RESTORE_RAY_PATH_SCRIPT]
     )
-    export_environ_argv = build_command_line(node.spec["pythons"], export_environ, node.spec, "")
-    return shlex.join(["env", *env_assignments, "sh", "-c", *script_and_args, *export_environ_argv])
+    # The whole wrapper runs in the container, not just the function.
+    prefix = build_container_command(node.spec, "login") if "container" in node.spec else []
+    spec = {key: value for key, value in node.spec.items() if key != "container"}
+    export_environ_argv = build_command_line(node.spec["pythons"], export_environ, spec, "")
+    return shlex.join([*prefix, "env", *env_assignments, "sh", "-c", *script_and_args, *export_environ_argv])

@@ -50,6 +50,13 @@ def resolve_nodes(config: Config, *, include_ssh_settings: bool) -> list[Resolve
             **settings,
             **_resolve_directories(node, settings),
         }
+        if config.cluster.image:
+            own_image, source = settings.get("image", (None, ""))
+            effective_settings["image"] = (
+                (own_image.extend(config.cluster.image), f"{source}, cluster")
+                if own_image
+                else (config.cluster.image, "cluster")
+            )
         if versions := get_requested_versions(config):
             effective_settings = {
                 key: value for key, value in effective_settings.items() if key not in RAY_INSTALLATION_KEYS
@@ -71,7 +78,7 @@ def print_settings(nodes: Sequence[ResolvedNode]) -> None:
         ray_installation_text = next(
             (
                 f"{key} {value_by_setting[key]}"
-                for key in ("ray_version", *RAY_INSTALLATION_KEYS)
+                for key in ("image", "ray_version", *RAY_INSTALLATION_KEYS)
                 if value_by_setting.get(key)
             ),
             "the PATH",

@@ -189,6 +189,8 @@ def _format_validation_error(
     location = f"{path}:{document.get_line_number(key)}"
     if not key:
         return f"{location}: expected {expected_value_text}"
+    if "run_options" in key:  # they may hold a secret
+        return f"{location}: in {format_key_path(key)}, expected {expected_value_text}"
     if validation_error["type"] == "missing":
         section = format_value(validation_error["input"])
         return f"{location}: {format_key_path(key)} is missing in {section}, expected {expected_value_text}"

@@ -40,7 +40,7 @@ _SHARED_KEYS_BY_SECTION = {
     "worker": _SHARED_NODE_KEYS,
     "remote": set(RemoteConfig.model_fields),
     "recovery": {"keep_workers"},
-    "cluster": {"auth_fallback", "keepalive", "python_version", "ray_version"},
+    "cluster": {"auth_fallback", "keepalive", "image", "python_version", "ray_version"},
 }
 _SHARED_WORKER_ENTRY_KEYS = {*_SHARED_NODE_KEYS, "host", "port", "user", "group"}
 

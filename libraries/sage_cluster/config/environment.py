@@ -1,6 +1,6 @@
 """Helpers for naming and selecting managed environments.
 
-A managed environment is a copy of Python and Ray that sage-cluster installs on the nodes.
+A managed environment is a copy of Python and Ray that sage-cluster installs on the nodes, or a set of images.
 """
 
 from __future__ import annotations
@@ -10,16 +10,20 @@ from typing import Annotated
 
 from pydantic import BaseModel, Field
 
+from sage_cluster.config.images import IMAGE_ENVIRONMENT_PREFIX
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import ConfigError
 
 ENVIRONMENT_SECTION = "environment"
 ENVIRONMENT_SELECTION_KEY = (ENVIRONMENT_SECTION, "selection")
 PYTHON_AND_RAY_VERSION_KEYS = (("cluster", "python_version"), ("cluster", "ray_version"))
+ENVIRONMENT_KEYS = (*PYTHON_AND_RAY_VERSION_KEYS, ("cluster", "image"))
+IMAGE_LOCK_NAME = "images"
 ENVIRONMENT_NAME_PATTERN = re.compile(r"python([0-9.]+)-ray([0-9.]+)-[0-9a-f]{6}")
+ANY_ENVIRONMENT_PATTERN = f"({ENVIRONMENT_NAME_PATTERN.pattern}|{IMAGE_ENVIRONMENT_PREFIX}[0-9a-f]{{12}})"
 UNMANAGED_ENVIRONMENT_NAME = ""
 """The environment name that stands for the Python and Ray already installed on the nodes."""
-EnvironmentName = Annotated[str, Field(pattern=f"^({ENVIRONMENT_NAME_PATTERN.pattern})?$")]
+EnvironmentName = Annotated[str, Field(pattern=f"^{ANY_ENVIRONMENT_PATTERN}?$")]
 
 
 class EnvironmentSelection(BaseModel, frozen=True):
@@ -34,7 +38,11 @@ class EnvironmentSelection(BaseModel, frozen=True):
 
 
 def get_requested_versions(config: Config) -> tuple[str, str] | None:
-    """Return the configured Python and Ray versions, or None. Raises ConfigError if only one of the two is set."""
+    """Return the configured Python and Ray versions, or None.
+
+    Raises ConfigError if only one of the two is set, or if the configured images cannot be used.
+    """
+    _check_requested_images(config)
     python_version, ray_version = config.cluster.python_version, config.cluster.ray_version
     if bool(python_version) != bool(ray_version):
         raise ConfigError(
@@ -44,12 +52,30 @@ def get_requested_versions(config: Config) -> tuple[str, str] | None:
     return (python_version, ray_version) if python_version and ray_version else None
 
 
+def _check_requested_images(config: Config) -> None:
+    if config.requested_images.sections and (config.cluster.python_version or config.cluster.ray_version):
+        raise ConfigError(
+            "cluster.python_version and cluster.ray_version are not supported with an image",
+            fix="remove them, or the key image",
+        )
+    for worker in (None, *config.workers):
+        if (image := config.requested_images.get_image(config.list_image_sections(worker))) and not image.name:
+            raise ConfigError(f"the image of {worker or 'the head'} has no name", fix="set image.name")
+
+
 def has_requested_versions(name: str, config: Config) -> bool:
     """Return whether the environment called ``name`` has the Python and Ray versions that ``config`` requests.
 
-    Versions match by prefix: a requested 3.12 matches any 3.12.x.
+    Versions match by prefix: a requested 3.12 matches any 3.12.x. Images match only the environment of ``config``.
     """
     configured_versions = config.cluster.python_version, config.cluster.ray_version
+    if config.requested_images.sections or name.startswith(IMAGE_ENVIRONMENT_PREFIX):
+        if name != config.environment_name or not (lock := config.image_lock) or any(configured_versions):
+            return False
+        return all(
+            str(lock.get_image(sections)) == str(config.requested_images.get_image(sections))
+            for sections in map(config.list_image_sections, (None, *config.workers))
+        )
     if not (match := ENVIRONMENT_NAME_PATTERN.fullmatch(name)):
         return not any(configured_versions)
     return all(

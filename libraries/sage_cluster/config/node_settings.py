@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
 from sage_cluster.config import values
+from sage_cluster.config.run_options import check_run_options
 
 RAY_LOCATION_KEYS = frozenset({"conda_env", "python_path", "ray_command"})
 """The keys that say where Ray is installed.
@@ -45,6 +46,40 @@ class HealthCheck(Section):
 _COERCE_STRING_TO_HEALTH_CHECK = BeforeValidator(lambda check: {"command": check} if isinstance(check, str) else check)
 
 
+class Image(Section):
+    """The long form of `image`: a mapping instead of just a name."""
+
+    name: Annotated[
+        Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9_./:@-]*$")] | None,
+        Field(description="an image's name, such as rayproject/ray:2.61.0"),
+    ] = None
+    """Image with Python and Ray. Default: that of a more general section."""
+    engine: Annotated[Literal["docker", "podman"] | None, Field(description="docker or podman")] = None
+    """Container engine on the node. Default: `docker`."""
+    run_options: Annotated[
+        tuple[values.SingleLineText, ...], AfterValidator(check_run_options), Field(description="a list of options")
+    ] = ()
+    """Options for the engine's `run`, added to those of more general sections: `["-v /data:/data"]`."""
+
+    def extend(self, general: Image) -> Image:
+        """Return these settings, completed by those of a more general section."""
+        return Image.model_construct(
+            name=self.name or general.name,
+            engine=self.engine or general.engine,
+            run_options=(*general.run_options, *self.run_options),
+        )
+
+    def __str__(self) -> str:
+        return " ".join(filter(None, (self.name, self.engine and f"({self.engine})", *self.run_options)))
+
+
+OptionalImage = Annotated[
+    Image | None,
+    BeforeValidator(lambda image: {"name": image} if isinstance(image, str) else image),
+    Field(description="an image's name, or an image"),
+]
+
+
 class NodeSettings(Section):
     """Keys that are valid in `head`, in `worker` (all workers), in a worker group and in a single worker's entry.
 
@@ -64,6 +99,8 @@ class NodeSettings(Section):
     """Directory for the logs of finished Ray sessions."""
     sage_home: values.OptionalSingleLineText = None
     """Directory for deployed releases. Default: `~/.sage`. For rollback in a shared home, use `~/.sage/{name}`."""
+    image: OptionalImage = None
+    """Container image in which Ray runs. Default: `cluster.image`."""
     conda_env: values.OptionalSingleLineText = None
     """Conda environment with Ray; it is activated before Ray runs."""
     python_path: values.OptionalSingleLineText = None
@@ -112,6 +149,8 @@ def merge_settings(layers: Iterable[tuple[str, Section]]) -> dict[str, tuple[Any
             elif key in settings and isinstance(value, HealthCheck):
                 specific_check_fields = settings[key][0].model_dump(exclude_unset=True, exclude_none=True)
                 settings[key] = (value.model_copy(update=specific_check_fields), f"{settings[key][1]}, {section_name}")
+            elif key in settings and isinstance(value, Image):
+                settings[key] = (settings[key][0].extend(value), f"{settings[key][1]}, {section_name}")
             elif value is not None:
                 settings.setdefault(key, (value, section_name))
     return settings

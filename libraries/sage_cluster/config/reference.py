@@ -12,7 +12,7 @@ from typing import Any
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
-from sage_cluster.config.node_settings import HealthCheck, NodeSettings, Section
+from sage_cluster.config.node_settings import HealthCheck, Image, NodeSettings, Section
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import DeclaredJob
 from sage_cluster.config.workers import Worker, WorkerGroup
@@ -62,6 +62,7 @@ def render_reference() -> str:
     page_parts += [
         _render_section_table("A declared job", DeclaredJob),
         _render_section_table("A health check", HealthCheck),
+        _render_section_table("An image", Image),
     ]
     page_parts.append(_render_table("## At the top level", "", top_level_rows))
     return "\n".join(page_parts)

@@ -17,7 +17,8 @@ from pydantic import AliasChoices, BeforeValidator, Field, ValidationInfo, field
 
 from sage_cli.deprecation import warn_deprecated
 from sage_cluster.config import values
-from sage_cluster.config.node_settings import NodeSettings, Section, merge_settings
+from sage_cluster.config.images import ImageLock
+from sage_cluster.config.node_settings import NodeSettings, OptionalImage, Section, merge_settings
 from sage_cluster.config.values import PositiveInt, RetryCount, StrictBool
 from sage_cluster.config.work import WorkConfig
 from sage_cluster.config.workers import (
@@ -210,6 +211,8 @@ class ClusterConfig(Section):
     """Python version to install on every node; requires `ray_version`. If unset, Python must already be installed."""
     ray_version: RayVersion = None
     """Ray release to install on every node. It overrides `conda_env`, `python_path` and `ray_command`."""
+    image: OptionalImage = None
+    """Container image in which Ray runs on every node. It excludes `python_version` and `ray_version`."""
     start_concurrency: PositiveInt = 8
     """Number of workers that start in parallel. Lower it if nodes share a machine."""
     start_timeout: Seconds = 120.0
@@ -368,6 +371,8 @@ class Config(Section):
     """Version of the file format, written by `config init` and `config import`. A newer format is refused."""
 
     _environment_name: str = ""
+    _image_lock: ImageLock | None = None
+    _is_trial: bool = False
 
     @property
     def environment_name(self) -> str:
@@ -379,13 +384,39 @@ class Config(Section):
 
     @property
     def uses_managed_environment(self) -> bool:
-        """Whether sage-cluster installs Python and Ray on the nodes, or is configured to do so."""
-        return bool(self.cluster.python_version or self.cluster.ray_version or self._environment_name)
+        """Whether sage-cluster provides Python and Ray, as packages or in an image, or is configured to do so."""
+        versions = self.cluster.python_version or self.cluster.ray_version
+        return bool(versions or self._environment_name or self.requested_images.sections)
 
-    def with_environment_name(self, name: str) -> Self:
+    def with_environment_name(self, name: str, images: ImageLock | None = None, *, is_trial: bool = False) -> Self:
         copy = self.model_copy()
-        copy._environment_name = name
+        copy._environment_name, copy._image_lock, copy._is_trial = name, images, is_trial
         return copy
+
+    @property
+    def image_lock(self) -> ImageLock | None:
+        """The images of the environment `environment_name`, if it has any."""
+        return self._image_lock
+
+    @property
+    def is_trial(self) -> bool:
+        """Whether the environment is only being checked, and a container separates it from the one in use."""
+        return self._is_trial
+
+    @cached_property
+    def requested_images(self) -> ImageLock:
+        """The images that this configuration names, without ids."""
+        images = {"cluster": self.cluster.image, "head": self.head.image, "worker": self.worker.image}
+        images |= {f"worker_groups.{name}": group.image for name, group in self.worker_groups.items()}
+        images |= {f"worker {self.names_by_place[worker.place]}": worker.image for worker in self.workers}
+        return ImageLock(sections={section: image for section, image in images.items() if image})
+
+    def list_image_sections(self, worker: Worker | None) -> tuple[str, ...]:
+        """Return the sections that can give a worker, or the head, its image, from general to specific."""
+        if worker is None:
+            return "cluster", "head"
+        groups = [name for name, _ in self.settings_of_lists.get(worker.place, [])[1:]]
+        return "cluster", "worker", *groups, f"worker {self.names_by_place.get(worker.place)}"
 
     @cached_property
     def worker_lists(self) -> dict[str, tuple[Worker, ...]]:

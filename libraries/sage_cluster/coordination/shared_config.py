@@ -24,6 +24,7 @@ from sage_cluster.config.definition import (
     extract_shared_settings,
     format_setting_key,
 )
+from sage_cluster.config.images import IMAGE_ENVIRONMENT_PREFIX, ImageLock
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
@@ -99,6 +100,8 @@ class SharedConfig:
         self.adopted_edits: dict[SettingKey, Any] = {}
         self.candidate_environment: str | None = None
         """The name of an environment that this process is testing before the cluster switches to it."""
+        self.resolved_images: dict[str, ImageLock] = {}
+        """The image locks that this process has made, by environment. A dry run records none on the cluster."""
         self._keys_assumed_edited: frozenset[SettingKey] = frozenset()
         self._cached_comparison: tuple[object, ConfigComparison] | None = None
 
@@ -158,10 +161,35 @@ class SharedConfig:
         config, warnings = self.load(), self._get_outdated_key_warnings()
         if not environment.has_requested_versions(config.environment_name, config):
             warnings.append(
-                f"the cluster uses {environment.describe_environment(config.environment_name)}; "
+                f"the cluster uses {self.describe_environment(config.environment_name)}; "
                 "this file's versions apply at the next 'sage-cluster restart', or 'start' of the stopped cluster"
             )
         return warnings
+
+    def describe_environment(self, name: str) -> str:
+        """Return an environment's images, or its Python and Ray versions, for display."""
+        lock = self._find_image_lock(self.compare(), name)
+        return lock.describe() if lock else environment.describe_environment(name)
+
+    def load_for_environment(self, name: str) -> Config:
+        """Return the effective configuration as it is in the named environment."""
+        return self._with_environment(self.compare(), name)
+
+    def _with_environment(self, comparison: ConfigComparison, name: str) -> Config:
+        current = comparison.environment_selection.current if comparison.environment_selection else ""
+        is_trial = name != current and any(each.startswith(IMAGE_ENVIRONMENT_PREFIX) for each in (name, current))
+        return comparison.config.with_environment_name(name, self._find_image_lock(comparison, name), is_trial=is_trial)
+
+    def _find_image_lock(self, comparison: ConfigComparison, name: str) -> ImageLock | None:
+        if not name.startswith(IMAGE_ENVIRONMENT_PREFIX):
+            return None
+        record = comparison.environment_records.get(
+            (environment.ENVIRONMENT_SECTION, name, environment.IMAGE_LOCK_NAME)
+        )
+        try:
+            return self.resolved_images.get(name) or ImageLock.model_validate(record)
+        except ValidationError:  # a damaged record must not prevent a stop
+            return comparison.config.requested_images
 
     def _get_outdated_key_warnings(self) -> list[str]:
         """Return a warning if the local configuration file has settings that are out of date.
@@ -277,12 +305,10 @@ class SharedConfig:
         if recorded_selection := comparison.environment_records.get(environment.ENVIRONMENT_SELECTION_KEY):
             with suppress(ValidationError):
                 comparison.environment_selection = environment.EnvironmentSelection.model_validate(recorded_selection)
-        if (
-            environment_name := comparison.environment_selection.current
-            if comparison.environment_selection and self.candidate_environment is None
-            else self.candidate_environment
-        ):
-            comparison.config = comparison.config.with_environment_name(environment_name)
+        if self.candidate_environment is not None:
+            comparison.config = self._with_environment(comparison, self.candidate_environment)
+        elif comparison.environment_selection:
+            comparison.config = self._with_environment(comparison, comparison.environment_selection.current)
         return comparison
 
     def _build_comparison(self, config: Config, config_paths: list[Path]) -> ConfigComparison:

@@ -12,12 +12,15 @@ from sage_cluster.config.environment import (
     ENVIRONMENT_NAME_PATTERN,
     ENVIRONMENT_SECTION,
     ENVIRONMENT_SELECTION_KEY,
+    IMAGE_LOCK_NAME,
     UNMANAGED_ENVIRONMENT_NAME,
     EnvironmentSelection,
     get_requested_versions,
     has_requested_versions,
 )
+from sage_cluster.config.images import IMAGE_ENVIRONMENT_PREFIX
 from sage_cluster.context import ClusterContext
+from sage_cluster.environment.images import prepare_image, resolve_images
 from sage_cluster.environment.lock import EnvironmentLockfile, Platform
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache
@@ -61,7 +64,11 @@ class Installer:
         """
         config = self._context.config.load()
         if not (requested_versions := get_requested_versions(config)):
-            return UNMANAGED_ENVIRONMENT_NAME
+            return (
+                self._resolve_images(is_dry_run=not save_lockfile)
+                if config.requested_images.sections
+                else UNMANAGED_ENVIRONMENT_NAME
+            )
         for name in (
             self.environment_selection.current,
             self.environment_selection.previous or "",
@@ -87,6 +94,9 @@ class Installer:
 
         def install_on_node(node: RayNode) -> Mapping[str, object]:
             environment = NodeEnvironment(self._context, node, environment_name)
+            if environment_name.startswith(IMAGE_ENVIRONMENT_PREFIX):
+                prepare_image(self._context, node, may_pull=True)
+                return {"has_release": bool(environment.query_release())}
             state = environment.query_installation_state()
             if environment_name != UNMANAGED_ENVIRONMENT_NAME and not state.is_installed:
                 environment.install(self._get_package_files(environment_name, state.platform, node), state)
@@ -131,9 +141,19 @@ class Installer:
 
     def drop_unused_lockfiles(self) -> None:
         environments_in_use = self.environment_selection.current, self.environment_selection.previous
+        records = self._context.config.compare().environment_records
+        image_keys = [key for key, value in records.items() if key[2:] == (IMAGE_LOCK_NAME,) and value]
         self._context.coordinator.update_shared_config(
-            {key: None for key in self._lockfiles if key[1] not in environments_in_use}
+            {key: None for key in (*self._lockfiles, *image_keys) if key[1] not in environments_in_use}
         )
+
+    def _resolve_images(self, *, is_dry_run: bool) -> str:
+        lock = resolve_images(self._context, may_pull=not is_dry_run)
+        self._context.config.resolved_images[lock.environment_name] = lock
+        if not is_dry_run:
+            key = ENVIRONMENT_SECTION, lock.environment_name, IMAGE_LOCK_NAME
+            self._context.coordinator.update_shared_config({key: lock.model_dump(mode="json")})
+        return lock.environment_name
 
     @cached_property
     def _package_cache(self) -> PackageCache:

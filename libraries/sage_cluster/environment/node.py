@@ -10,19 +10,16 @@ from dataclasses import dataclass
 from importlib.resources import files
 from pathlib import Path
 
+from sage_cluster.config.environment import ANY_ENVIRONMENT_PATTERN
 from sage_cluster.context import ClusterContext
 from sage_cluster.environment.lock import Platform
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
+from sage_cluster.nodes.container import RUN_BASE64_SCRIPT_COMMAND
 from sage_cluster.nodes.program import ANSWER_PREFIX
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.waiting import Deadline
 
-RUN_BASE64_SCRIPT_COMMAND = 'eval "$(echo "$0" | base64 -d)"'
-"""Shell code that decodes and runs `node.sh`.
-
-The script is sent as base64, because login shells differ in how they treat quotes and newlines.
-"""
 UPLOAD_CHUNK_BYTES = 1 << 18
 PEAK_DISK_TO_PACKAGE_SIZE_RATIO = 5
 """The peak disk space of an installation, as a multiple of the size of its packages."""
@@ -48,7 +45,7 @@ class NodeEnvironment:
 
     def __init__(self, context: ClusterContext, node: RayNode, name: str) -> None:
         self._context, self._node, self._name = context, node, name
-        self._sage_home = node.spec["sage_home"].removesuffix(f"/environments/{node.spec.get('environment')}")
+        self._sage_home = re.sub(f"/environments/{ANY_ENVIRONMENT_PATTERN}$", "", node.spec["sage_home"])
 
     def query_installation_state(self) -> InstallationState:
         """Return the node's platform and installation state. Raises NodeError if the node is not supported."""

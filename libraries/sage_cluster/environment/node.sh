@@ -97,6 +97,7 @@ activate() {
         rm "$configuration"
         [ ! -f "$home/deploy/current/config.yaml" ] || ln -s deploy/current/config.yaml "$configuration"
     fi
+    case $name in image-*) mkdir -p "$prefix" && : >"$prefix/.complete" ;; esac # it holds only deployed code
     [ -f "$prefix/.complete" ] || return 0
     lock
     link_current
@@ -106,7 +107,7 @@ activate() {
         ln -sfn environments/current/config.yaml "$configuration"
     fi
     names_in_use=$(cat "$root"/.keep-* && { readlink /proc/[0-9]*/exe 2>/dev/null || true; })
-    for candidate in "$root"/python3.*-ray*-??????; do
+    for candidate in "$root"/python3.*-ray*-?????? "$root"/image-????????????; do
         case $names_in_use in *"${candidate##*/}"*) ;; *) rm -f "$candidate/.complete" && rm -rf "$candidate" ;; esac
     done
 }

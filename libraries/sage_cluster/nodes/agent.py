@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol, TypeVar
 
-from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
+from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError, SageError
 from sage_cluster.nodes.answers import (
     NoPythonError,
     RemoteStdinConsumedError,
@@ -26,6 +26,7 @@ from sage_cluster.nodes.answers import (
     parse_answer,
 )
 from sage_cluster.nodes.clock import warn_on_clock_skew
+from sage_cluster.nodes.container import Action, build_container_command, make_container_error
 from sage_cluster.nodes.fingerprint import compute_settings_fingerprint
 from sage_cluster.nodes.program import ANSWER_PREFIX, NO_PYTHON_MESSAGE, build_command_line
 from sage_cluster.nodes.prompted import InteractiveRemoteCall
@@ -144,13 +145,14 @@ class RayNodes:
         That process then starts Ray.
         """
         spec = self._build_start_spec(node, request, timeout)
-        if prepared_start and _try_send(
-            prepared_start, f"{json.dumps({**spec, 'env': {}})}\n{_read_or_create_auth_token(node)}\n"
-        ):
-            return prepared_start.wait_for_response(_get_total_start_timeout(spec))
-        return self._call_with_env_on_stdin(
-            node, start, spec, _get_total_start_timeout(spec), _read_or_create_auth_token(node)
-        )
+        with self._release_container_on_failure(node):
+            if prepared_start and _try_send(
+                prepared_start, f"{json.dumps({**spec, 'env': {}})}\n{_read_or_create_auth_token(node)}\n"
+            ):
+                return prepared_start.wait_for_response(_get_total_start_timeout(spec))
+            return self._call_with_env_on_stdin(
+                node, start, spec, _get_total_start_timeout(spec), _read_or_create_auth_token(node)
+            )
 
     def prepare_worker_start(self, node: RayNode, timeout: float) -> InteractiveRemoteCall[protocol.StartResponse]:
         """Launch a process on a worker in advance. The process waits, and starts Ray when `start` is called.
@@ -187,9 +189,10 @@ class RayNodes:
             spec["stage_frame"] = stage_message_prefix = f"{ANSWER_PREFIX}{new_nonce()}"
             on_output = make_message_reader(on_stage, stage_message_prefix)
         total_timeout = _get_total_start_timeout(spec)
-        return self._call_with_env_on_stdin(
-            node, start_head, spec, total_timeout, _read_or_create_auth_token(node), on_output
-        )
+        with self._release_container_on_failure(node):
+            return self._call_with_env_on_stdin(
+                node, start_head, spec, total_timeout, _read_or_create_auth_token(node), on_output
+            )
 
     def stop(self, node: RayNode, *, grace_seconds: float) -> protocol.StopResponse:
         """Stop Ray on the node, and send SIGKILL to any process that is still running after ``grace_seconds``.
@@ -208,7 +211,29 @@ class RayNodes:
                 where=node.name,
                 fix="they are stuck in the kernel (state D in ps): check the node's disks and network mounts",
             )
+        self.release_container(node)
         return stop_response
+
+    def release_container(self, node: RayNode) -> None:
+        """Remove the node's container, if it has one in which Ray is neither running nor starting."""
+        if node.runs_in_container:
+            self.manage_container(node, "release", 2 * node.spec["answer_timeout"])
+
+    def manage_container(self, node: RayNode, action: Action, timeout: float) -> str:
+        """Run an action of `container.sh` on the node's host, and return its output."""
+        result = self._pool.run(node.target, build_container_command(node.spec, action), timeout=timeout)
+        if result.returncode:
+            raise make_container_error(node.name, node.spec["container"], result.stderr)
+        return result.stdout
+
+    @contextmanager
+    def _release_container_on_failure(self, node: RayNode) -> Iterator[None]:
+        try:
+            yield
+        except NodeError:
+            with suppress(SageError):  # the start's own error says more
+                self.release_container(node)
+            raise
 
     @warn_on_clock_skew
     def probe(self, node: RayNode, *, include_versions: bool = False) -> protocol.ProbeResponse:
@@ -476,6 +501,8 @@ class RayNodes:
         )
         if answer is not None:
             return parse_answer(node_function, answer, node.name)
+        if node.runs_in_container:
+            raise make_container_error(node.name, node.spec["container"], result.stderr)
         if NO_PYTHON_MESSAGE in result.stderr:
             raise NoPythonError(
                 escape_control_characters(result.stderr.strip()[-2000:]),

@@ -18,6 +18,7 @@ from functools import cache
 from importlib.resources import files
 from importlib.resources.abc import Traversable
 
+from sage_cluster.nodes.container import build_function_prefix
 from sage_cluster.on_node import main
 
 ENTRY_MODULE = main.__name__
@@ -81,11 +82,14 @@ def build_command_line(
 
     The node uses the first interpreter in ``python_candidates`` that exists. ``nonce`` marks the reply, so that it can
     be told apart from other output. ``spec["env"]`` is left out, because it may contain secrets.
+
+    If the node has an image, the function runs in its container.
     """
     spec_json = json.dumps({**spec, "env": {}} if "env" in spec else spec)
     for character, escape_sequence in JSON_ESCAPES_FOR_SHELL.items():
         spec_json = spec_json.replace(character, escape_sequence)
     return [
+        *build_function_prefix(spec, node_function),
         "sh",
         "-c",
         PYTHON_LAUNCHER_SCRIPT,

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from sage_cluster.config.definition import IS_LOGIN_FROM_CLUSTER_KEY
 from sage_cluster.config.node_settings import HealthCheck, NodeSettings
+from sage_cluster.config.run_options import parse_run_options
 from sage_cluster.config.schema import Config, HeadConfig, Worker, WorkerConfig, is_loopback
 from sage_cluster.config.workers import to_path_safe_name
 from sage_cluster.on_node.conda import CONDA_PREFIXES
@@ -21,6 +22,7 @@ A failed repair can create two sessions. This limit preserves the logs of a cras
 DEFAULT_SAGE_HOME = "~/.sage"
 MAX_PEER_HOSTS = 5
 DEFAULT_HEALTH_CHECK = HealthCheck()
+GPU_OPTIONS_BY_ENGINE = {"docker": ["--gpus", "all"], "podman": ["--device", "nvidia.com/gpu=all"]}
 LEGACY_TEMP_DIRS = {"head": "/tmp/ray_head", "worker": "/tmp/ray_worker"}  # noqa: S108 - on the nodes
 """The default temp_dir values in this project's first release. Clusters started by that release may still use them."""
 
@@ -41,11 +43,15 @@ class RayNode:
     allows_auth_fallback: bool = False
     uses_managed_environment: bool = False
 
+    @property
+    def runs_in_container(self) -> bool:
+        return "container" in self.spec and bool(self.spec["container"]["environment"])
+
 
 def get_head_node(config: Config) -> RayNode:
     head = config.head
     temp_dir = head.temp_dir.replace("{name}", to_path_safe_name(head.host))
-    return _build_node(config, "head", head.host, (head.host, head.ssh_port), head, temp_dir)
+    return _build_node(config, None, head.host, (head.host, head.ssh_port), head, temp_dir)
 
 
 def get_head_node_at_address(config: Config, host: str, port: int) -> RayNode:
@@ -94,7 +100,7 @@ def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNo
 
 def _build_worker_node(config: Config, worker: Worker, name: str) -> RayNode:
     ssh_address, temp_dir = (worker.host, worker.port), config.worker_directory(worker)
-    node = _build_node(config, "worker", name, ssh_address, config.worker_settings(worker), temp_dir)
+    node = _build_node(config, worker, name, ssh_address, config.worker_settings(worker), temp_dir)
     if IS_LOGIN_FROM_CLUSTER_KEY in (worker.model_extra or ()):
         node.spec["needs_mark"] = True
     return node
@@ -102,12 +108,13 @@ def _build_worker_node(config: Config, worker: Worker, name: str) -> RayNode:
 
 def _build_node(
     config: Config,
-    role: Role,
+    worker: Worker | None,
     name: str,
     ssh_address: tuple[str, int],
     settings: HeadConfig | WorkerConfig,
     temp_dir: str,
 ) -> RayNode:
+    role: Role = "worker" if worker else "head"
     head = config.head
     spec: NodeSpec = {
         "role": role,
@@ -149,7 +156,13 @@ def _build_node(
         spec["keepalive"] = config.cluster.keepalive
     _add_health_check(spec, settings.health_check or DEFAULT_HEALTH_CHECK)
     if config.uses_managed_environment:
-        _set_managed_environment(spec, config.environment_name)
+        _add_container(spec, config, worker)
+        if config.image_lock:  # deployed code fits one image, and a rollback needs the old one's
+            spec["sage_home"] += f"/environments/{config.environment_name}"
+        else:
+            _set_managed_environment(spec, config.environment_name)
+    if config.is_trial:
+        spec["is_trial"] = True
     custom_node_name = "" if name == ssh_address[0] else name
     target = Target(*ssh_address, user=settings.user, key_path=settings.key_path, node=custom_node_name)
     return RayNode(
@@ -161,6 +174,24 @@ def _build_node(
         config.cluster.auth_fallback,
         config.uses_managed_environment,
     )
+
+
+def _add_container(spec: NodeSpec, config: Config, worker: Worker | None) -> None:
+    lock = config.image_lock or config.requested_images
+    image = lock.get_image(config.list_image_sections(worker))
+    if not image or not image.name or (config.environment_name and not config.image_lock):
+        return
+    engine, options = image.engine or "docker", parse_run_options(image.run_options)
+    gpu_options = [word for option in options if option.selects_gpus for word in option.words]
+    spec["container"] = {
+        "environment": config.environment_name,
+        "engine": engine,
+        "name": image.name,
+        "id": lock.ids.get(image.name, ""),
+        "options": [word for option in options if not option.selects_gpus for word in option.words],
+        "gpu_options": gpu_options or (GPU_OPTIONS_BY_ENGINE[engine] if spec["num_gpus"] else []),
+        "sage_home": spec["sage_home"],
+    }
 
 
 def _add_health_check(spec: NodeSpec, health_check: HealthCheck) -> None:
@@ -188,6 +219,7 @@ def _set_managed_environment(spec: NodeSpec, name: str) -> None:
     environments_dir = f"{spec['sage_home']}/environments"
     spec["pythons"] = [f"{environments_dir}/current/bin/python3", *spec["pythons"]]
     if name:
+        spec["pythons"].append(f"{environments_dir}/{name}/bin/python3")  # after an image, "current" has no Python
         spec["environment"], spec["sage_home"], spec["conda_env"] = name, f"{environments_dir}/{name}", ""
         spec["python_path"], spec["ray_command"] = (
             f"{environments_dir}/{name}/bin/python",

@@ -43,6 +43,8 @@ def handle_request(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: AN
 
 def _get_short_user_name() -> str:
     """Return the current user's name for use in a path. Falls back to the uid if the name is long or unsafe."""
+    if name := os.environ.get("SAGE_CLUSTER_USER"):  # an image knows this uid by another name, or not at all
+        return name
     uid = os.geteuid()
     try:
         name = pwd.getpwuid(uid).pw_name

@@ -52,6 +52,27 @@ class HealthCheckResult(TypedDict):
     has_raylet: bool
 
 
+class ContainerSpec(TypedDict):
+    """The settings of a node's container.
+
+    ``environment`` and ``id`` are empty until the cluster switches to the image. ``sage_home`` holds all environments.
+    """
+
+    environment: str
+    engine: str
+    name: str
+    id: str
+    options: list[str]
+    gpu_options: list[str]
+    sage_home: str
+
+
+class ImageCheckResponse(TypedDict):
+    """The Ray and Python versions that an image has."""
+
+    versions: RayAndPythonVersions
+
+
 class NodeSpec(TypedDict):
     """A node's settings, which the controller sends with every request.
 
@@ -61,11 +82,14 @@ class NodeSpec(TypedDict):
     - ``former_temp_dir``: the old default for ``temp_dir``. It is used as long as the node has a Ray session there.
     - ``environment``: the name of a Python environment that sage-cluster installs. If set, ``sage_home`` is that
       environment's directory.
+    - ``is_trial``: the request checks a new environment, from which a container hides the running Ray.
     - ``env``: environment variables. They are sent on standard input; see `sage_cluster.on_node.private_input`.
     - ``version``: a logical timestamp that orders start and stop requests; see `sage_cluster.on_node.stop_mark`.
     - ``needs_mark``, ``next_cluster``: options for the membership check; see `sage_cluster.on_node.member_mark`.
     """
 
+    container: NotRequired[ContainerSpec]
+    is_trial: NotRequired[bool]
     environment: NotRequired[str]
     health_check: NotRequired[HealthCheckSettings]
     keepalive: NotRequired[float]

@@ -282,12 +282,16 @@ def plan_start(spec: StartSpec) -> StartPlan:
         addresses.check_route_to_head(spec)
     elif spec.get("head_network"):
         addresses.check_route_before_head_start(spec)
-    preflight.check_ports(spec, preflight_result.environment, preflight_result.running_processes)
+    is_running_ray_hidden = spec["fence"] and spec.get("is_trial", False)
+    if not is_running_ray_hidden:  # its ports would count as another program's
+        preflight.check_ports(spec, preflight_result.environment, preflight_result.running_processes)
     address = addresses.choose_node_address(spec)
     command = _build_start_argv_with_ports(
         spec, preflight_result, address, {process.pid for process in preflight_result.running_processes}
     )
-    check_arguments(spec, preflight_result.environment, command, bool(preflight_result.running_processes))
+    check_arguments(
+        spec, preflight_result.environment, command, is_running_ray_hidden or bool(preflight_result.running_processes)
+    )
     processes_to_stop = describe_processes(preflight_result.running_processes)
     return {
         "already_running": False,

@@ -10,13 +10,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.environment import RayEnvironment, python_of_script, run
+from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import get_environ_value
 from sage_cluster.on_node.timeouts import describe_query_error
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import RayAndPythonVersions, StartSpec
+    from sage_cluster.on_node.protocol import ImageCheckResponse, NodeSpec, RayAndPythonVersions, StartSpec
 
 QUERY_TIMEOUT_SECONDS = 30.0
 PYTHON_MATCH_LEVEL_VARIABLE, MATCH_LEVEL_MIN_RAY_VERSION = "RAY_DEFAULT_PYTHON_VERSION_MATCH_LEVEL", (2, 51)
@@ -72,6 +72,17 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> RayAndPython
         interpreter_versions = _query_versions(environment.python, PYTHON_AND_RAY_VERSION_PROGRAM, environment)
         _check_versions_match(versions, interpreter_versions, f"{environment.python} has", environment)
     return versions
+
+
+def check_image(spec: NodeSpec) -> ImageCheckResponse:
+    """Return the versions in the image in which this runs. Raises CannotError if it has no Ray."""
+    try:
+        return {"versions": query_ray_versions(environment_of(spec))}
+    except CannotError as error:
+        raise CannotError(
+            f"the image {spec['container']['name']} has no usable Ray: {str(error).partition('; to have')[0]}; "
+            "name an image with ray[default], or say where it is with ray_command"
+        ) from error
 
 
 def parse_major_minor(ray_version: str) -> tuple[int, ...]:

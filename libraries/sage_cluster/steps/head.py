@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from sage_cluster.config.definition import SECTIONS_AFFECTING_HEAD, SECTIONS_AFFECTING_WORKERS
-from sage_cluster.config.environment import PYTHON_AND_RAY_VERSION_KEYS
+from sage_cluster.config.environment import ENVIRONMENT_KEYS
 from sage_cluster.config.exposure import format_open_ports_warning
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, RayStartError
@@ -71,7 +71,7 @@ def start_head(
                 SECTIONS_AFFECTING_HEAD if config.workers else (*SECTIONS_AFFECTING_HEAD, *SECTIONS_AFFECTING_WORKERS)
             )
             context.coordinator.record_applied_edits(
-                lambda key: key[0] in applied_config_sections and key not in PYTHON_AND_RAY_VERSION_KEYS
+                lambda key: key[0] in applied_config_sections and key not in ENVIRONMENT_KEYS
             )
         context.membership.mark_wanted([head.name])
         return details

@@ -11,6 +11,7 @@ from sage_cluster.errors import SageError
 from sage_cluster.nodes.prompted import InteractiveRemoteCall
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.protocol import StartResponse
+from sage_cluster.ssh.pool import map_in_parallel
 
 
 class PreparedWorkerStarts:
@@ -25,6 +26,7 @@ class PreparedWorkerStarts:
         self._threads: dict[str, threading.Thread] = {}
         self._prepared_starts: dict[str, tuple[RayNode, InteractiveRemoteCall[StartResponse]]] = {}
         self._is_closed = False
+        self._unused_container_nodes: dict[str, RayNode] = {}
 
     def prepare_in_background(self, workers: Sequence[RayNode]) -> None:
         """Log in to each worker and import Ray there, in the background.
@@ -33,6 +35,8 @@ class PreparedWorkerStarts:
         """
         for node in workers:
             if node.name not in self._threads:
+                if node.runs_in_container:
+                    self._unused_container_nodes[node.name] = node
                 self._threads[node.name] = threading.Thread(target=self._prepare_start, args=(node,), daemon=True)
                 self._threads[node.name].start()
 
@@ -41,8 +45,20 @@ class PreparedWorkerStarts:
 
         Returns None if the command is not ready, or if it was prepared with different settings.
         """
+        self._unused_container_nodes.pop(node.name, None)
         prepared_node, prepared_call = self._prepared_starts.pop(node.name, (None, None))
         return prepared_call if prepared_node == node else None
+
+    def release_unused_containers(self) -> None:
+        """Remove the containers of the workers that were prepared but not started. Failures are left to a stop."""
+
+        def release(node: RayNode) -> None:
+            self._threads[node.name].join(node.spec["answer_timeout"])
+            self._context.nodes.disconnect(node)
+            self._context.nodes.release_container(node)
+
+        if not self._is_closed and (nodes := list(self._unused_container_nodes.values())):
+            map_in_parallel(nodes, release, len(nodes))
 
     def close(self) -> None:
         self._is_closed = True

@@ -80,6 +80,8 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
             return
         if raylet:
             nodes.plan_start(worker, replace(request, session=raylet["session"]))
+        elif config.is_trial:  # the new environment cannot tell whether the worker runs
+            nodes.plan_start(worker, request)
 
     return [
         error for _, error in map_in_parallel(workers, check_worker_can_restart, config.ssh.max_connections) if error

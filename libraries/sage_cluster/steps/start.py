@@ -61,6 +61,7 @@ class HeadAndWorkersStarter:
                 else None
             )
             join_threads([thread])
+            self._prepared_starts.release_unused_containers()
         head_result = self._head_future.result()
         if head_result.is_running:  # a second attempt has a new session, which the workers have to join
             return (

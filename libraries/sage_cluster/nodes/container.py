@@ -1,0 +1,108 @@
+"""Builds the command prefix that runs a program in a node's container, by sending `container.sh`.
+
+Only a start creates the node's container. Without one, other programs get a temporary container, so that a query
+leaves nothing behind.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import zlib
+from base64 import b64encode
+from collections.abc import Callable, Mapping
+from importlib.resources import files
+from typing import TYPE_CHECKING, Any, Literal
+
+from sage_cluster.errors import NodeError
+from sage_cluster.ssh.text import escape_control_characters
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.protocol import ContainerSpec, Heartbeat
+
+Action = Literal["start", "run", "try", "host", "guess", "watch", "login", "release", "find", "pull"]
+RUN_BASE64_SCRIPT_COMMAND = 'eval "$(echo "$0" | base64 -d)"'
+"""Shell code that decodes and runs a script.
+
+The script is sent as base64, because login shells differ in how they treat quotes and newlines.
+"""
+SCRIPT = re.sub(r"(?m)^ *(#.*\n)?", "", files(__package__).joinpath("container.sh").read_text("utf-8"))
+START_FUNCTIONS = frozenset({"start", "start_head", "held_start"})
+FUNCTIONS_WITHOUT_GPUS = frozenset({"probe", "probe_repeatedly", "stop", "plan_stop", "read_log", "exchange"})
+"""The functions that must work although the GPU driver is broken."""
+HOST_MODULES = (".record", ".supervisor_home", ".authorized_keys")
+"""The modules that need no Ray. The host's Python, if there is one, runs them faster and without the engine."""
+IDLE_HEARTBEAT: Heartbeat = {
+    "running": [],
+    "stopped": [],
+    "health": "none",
+    "node_id": "",
+    "session": "",
+    "nodes": None,
+    "dashboard_wanted": False,
+}
+"""The state of a node that has no container."""
+
+
+def build_function_prefix(spec: Mapping[str, Any], node_function: Callable[..., object]) -> list[str]:
+    """Return the prefix for a function of `sage_cluster.on_node`. It is empty if the function runs on the host."""
+    if "container" not in spec:
+        return []
+    name = node_function.__name__
+    action: Action
+    if node_function.__module__.endswith(HOST_MODULES):
+        action = "host"
+    elif not spec["container"]["environment"]:
+        # The cluster has yet to switch to the image, or this controller has not read that it has.
+        if name in START_FUNCTIONS or name == "watch":
+            return []
+        action = "guess"
+    elif spec.get("is_trial"):
+        action = "try"
+    else:
+        action = "start" if name in START_FUNCTIONS else "watch" if name == "watch" else "run"
+    return build_container_command(spec, action, with_gpus=name not in FUNCTIONS_WITHOUT_GPUS)
+
+
+def build_container_command(spec: Mapping[str, Any], action: Action, *, with_gpus: bool = True) -> list[str]:
+    """Return the command line for an action of `container.sh`. Append the program to run, if the action has one."""
+    container: ContainerSpec = spec["container"]
+    options = [*container["options"], *(container["gpu_options"] if with_gpus else ())]
+    directories = {"temp_dir": spec["temp_dir"], "log_dir": spec["log_dir"], "sage_home": container["sage_home"]}
+    variables = {
+        **directories,
+        "engine": container["engine"],
+        "image": container["id"] or container["name"],
+        "image_name": container["name"],
+        "environment": container["environment"],
+        "node": f"{re.sub(r'[^A-Za-z0-9_.-]', '-', spec['name'])}-{_compute_checksum(spec['temp_dir'].rstrip('/'))}",
+        "needed_mark": f"{zlib.crc32(spec['cluster'].encode()):08x}" if spec.get("needs_mark") else "",
+        "settings": _compute_checksum([options, directories]),
+        "heartbeat_interval": f"{spec['heartbeat_interval']:g}",
+        "idle_heartbeat": spec.get("message_frame", "") + json.dumps({"heartbeat": IDLE_HEARTBEAT}),
+    }
+    script = "".join(f"{name}={_quote_expanding_home(value)}\n" for name, value in variables.items())
+    script += f'with_options() {{ "$engine" run {" ".join(map(_quote_expanding_home, options))} "$@"; }}\n{SCRIPT}'
+    return ["sh", "-c", RUN_BASE64_SCRIPT_COMMAND, b64encode(script.encode()).decode(), action]
+
+
+def make_container_error(node_name: str, container: ContainerSpec, stderr: str) -> NodeError:
+    """Return the error for a command that gave no answer, from the output of `container.sh` or the engine."""
+    output = escape_control_characters(stderr.strip()[-2000:])
+    if match := re.search(r"(?s)sage-cluster-container: (.*) -> (.*)", output):
+        return NodeError(match[1], where=node_name, fix=match[2])
+    return NodeError(
+        f"a program failed in the image {container['name']}: {output or 'the container has ended'}",
+        where=node_name,
+        fix="check image.run_options and num_gpus, and that the image has sh, sleep and a Python that any user may run",
+    )
+
+
+def _compute_checksum(value: object) -> str:
+    return f"{zlib.crc32(json.dumps(value).encode()):08x}"
+
+
+def _quote_expanding_home(word: str) -> str:
+    """Quote a word for sh, so that only a `~` at the start of a path is expanded."""
+    return '"$HOME"'.join(map(shlex.quote, re.split(r"(?:^|(?<=[:=]))~(?=[/:]|$)", word)))
