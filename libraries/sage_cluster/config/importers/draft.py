@@ -10,7 +10,14 @@ import yaml
 from pydantic import ValidationError
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY
-from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS, HeadConfig, RemoteConfig, SshConfig, WorkerConfig
+from sage_cluster.config.schema import (
+    FAST_KEEPALIVE_SECONDS,
+    ClusterConfig,
+    HeadConfig,
+    RemoteConfig,
+    SshConfig,
+    WorkerConfig,
+)
 from sage_cluster.config.shell.redaction import redact_secrets
 
 ConfigData = dict[str, Any]
@@ -25,17 +32,21 @@ _OMISSION_REASON_BY_KEY = {
     "worker_setup_commands": "what they install has to be on the workers",
     "initialization_commands": "run them on the nodes yourself",
     "file_mounts": "see `sage-cluster deploy` for a project and what it needs",
-    "docker": "Ray is run as the user who logs in, in no container",
+    "container_name": "each node's container is named after the node",
+    "pull_before_run": "an image is pulled only where it is missing; to upgrade, pull it on the head and restart",
+    "disable_automatic_runtime_detection": "num_gpus passes the GPUs in",
+    "disable_shm_size_detection": "the container has the host's shared memory",
     "password": USE_SSH_KEY_ADVICE,
     "ssh_password": USE_SSH_KEY_ADVICE,
     "ssh_proxy_command": "write it as ProxyCommand into ~/.ssh/config",
     **dict.fromkeys(("min_workers", "max_workers", "upscaling_speed", "idle_timeout_minutes"), _NO_AUTOSCALING_REASON),
 }
-_MODEL_BY_SECTION: dict[str, type[HeadConfig | WorkerConfig | SshConfig | RemoteConfig]] = {
+_MODEL_BY_SECTION: dict[str, type[ClusterConfig | HeadConfig | WorkerConfig | SshConfig | RemoteConfig]] = {
     "head": HeadConfig,
     "worker": WorkerConfig,
     "ssh": SshConfig,
     "remote": RemoteConfig,
+    "cluster": ClusterConfig,
 }
 
 
@@ -102,7 +113,7 @@ class DraftConfig:
         content = {
             **FORMAT_VERSION_ENTRY,
             **sections,
-            "cluster": INITIAL_CLUSTER_SECTION | (cluster_settings or {}),
+            "cluster": INITIAL_CLUSTER_SECTION | self.sections["cluster"] | (cluster_settings or {}),
             "workers_ssh_hosts": self.workers,
         }
         return header + "\n" + yaml.safe_dump(content, sort_keys=False, allow_unicode=True)

@@ -10,6 +10,7 @@ from typing import Any
 
 from sage_cluster.config.importers.draft import DraftConfig
 from sage_cluster.config.importers.limits import check_limit
+from sage_cluster.config.importers.ray_docker import import_docker_section
 from sage_cluster.config.importers.start_commands import StartCommandImporter
 from sage_cluster.config.shell.redaction import redact_secrets
 from sage_cluster.config.shell.syntax import MAX_SCRIPT_LENGTH
@@ -29,6 +30,7 @@ def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> Draft
     auth_section = get_section(file_name, data, "auth")
     for auth_key, ssh_setting in _SSH_SETTING_BY_AUTH_KEY.items():
         draft.set("ssh", ssh_setting, auth_section.get(auth_key), original_setting_name=f"auth.{auth_key}")
+    import_docker_section(get_section(file_name, data, "docker"), draft)
     for key, role in _ROLE_BY_LAUNCHER_KEY.items():
         importer, commands = StartCommandImporter(draft, role), data.get(key) or []
         check_limit(file_name, len(str(commands)), MAX_SCRIPT_LENGTH, f"characters in {key}")
@@ -45,7 +47,7 @@ def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> Draft
                     where=file_name,
                     fix="correct it there: a command with ': ' in it needs quotes",
                 ) from error
-    draft.record_omitted_keys(data, {"provider", "auth", *_ROLE_BY_LAUNCHER_KEY})
+    draft.record_omitted_keys(data, {"provider", "auth", "docker", *_ROLE_BY_LAUNCHER_KEY})
     draft.record_omitted_keys(auth_section, _SSH_SETTING_BY_AUTH_KEY)
     return draft
 

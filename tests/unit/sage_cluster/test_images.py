@@ -1,0 +1,193 @@
+"""The key `image`: its settings, its import, and what `container.sh` asks of an engine."""
+
+import json
+import subprocess
+
+import pytest
+import yaml
+
+from sage_cluster.config.environment import has_requested_versions
+from sage_cluster.config.images import ImageLock
+from sage_cluster.config.schema import Config
+from sage_cluster.nodes.answers import parse_answer_as_type
+from sage_cluster.nodes.container import build_container_command, build_function_prefix, make_container_error
+from sage_cluster.nodes.program import build_command_line
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
+from sage_cluster.on_node.protocol import WatchMessage
+from sage_cluster.on_node.start import start
+from sage_cluster.on_node.stop import stop
+from tests.support.cluster_command import call
+from tests.support.programs import make_program
+
+IMAGE_ID = "a" * 64
+ENGINE = """#!/bin/sh
+printf '%s\\n' "$@" >>"$HOME/$1"
+case $1 in
+    container) [ -n "${STATE+set}" ] && echo "$STATE" ;;
+    image) echo "sha256:aa [PATH=${IMAGE_PATH:-/bin}]" ;;
+    info) echo "${INFO:-}" ;;
+    exec) [ "$2" = --interactive ] || [ -n "${BUSY:-}" ] ;;
+esac
+"""
+
+
+def pin(data, edited=None):
+    lock = ImageLock(sections=Config.model_validate(data).requested_images.sections, ids={"ray:1": IMAGE_ID})
+    lock = ImageLock.model_validate(json.loads(lock.model_dump_json()))
+    return Config.model_validate(data if edited is None else edited).with_environment_name(lock.environment_name, lock)
+
+
+@pytest.fixture
+def home(tmp_path):
+    for engine in ("docker", "podman"):
+        make_program(tmp_path / "bin" / engine, ENGINE)
+    make_program(tmp_path / "bin/id", '#!/bin/sh\n[ "$1" = -un ] && echo ann || echo 2000\n')
+    return tmp_path
+
+
+def make_spec(home, image="ray:1", **settings):
+    return get_head_node(pin({"head": {"image": image, **settings}})).spec | {"temp_dir": f"{home}/t {{user}}"}
+
+
+def run(home, argv, **environ):
+    environ |= {"HOME": str(home), "PATH": f"{home}/bin:/usr/bin:/bin"}
+    return subprocess.run(argv, env=environ, input="", capture_output=True, text=True, check=False, timeout=30)
+
+
+def test_specific_sections_override_the_name_and_add_options():
+    config = pin(
+        {
+            "cluster": {"image": {"name": "ray:1", "engine": "podman", "run_options": ["-v /a:/a"]}},
+            "workers_ssh_hosts": [{"host": "a", "image": {"run_options": ["--privileged"]}}],
+            "worker_groups": {"gpu": {"hosts": "b", "image": "cuda", "num_gpus": 1}},
+        }
+    )
+    plain, gpu = (node.spec["container"] for node in get_worker_nodes(config))
+    assert (plain["id"], plain["options"], plain["gpu_options"]) == (IMAGE_ID, ["-v", "/a:/a", "--privileged"], [])
+    assert (gpu["name"], gpu["gpu_options"]) == ("cuda", ["--device", "nvidia.com/gpu=all"])
+
+
+@pytest.mark.parametrize(
+    ("image", "is_same"),
+    [("ray:1", True), ("ray:2", False), (None, False), ({"name": "ray:1", "run_options": ["-m 9g"]}, False)],
+)
+def test_a_new_worker_gets_the_pinned_image_whatever_the_file_says(image, is_same):
+    config = pin({"cluster": {"image": "ray:1"}}, {"cluster": {"image": image}, "workers_ssh_hosts": "new"})
+    assert get_worker_nodes(config)[0].spec["container"]["id"] == IMAGE_ID
+    assert has_requested_versions(config.environment_name, config) == is_same
+
+
+def test_a_repair_stays_on_the_host_until_the_cluster_has_switched():
+    assert build_function_prefix(get_head_node(Config.model_validate({"head": {"image": "a"}})).spec, start) == []
+
+
+@pytest.mark.parametrize(
+    ("cluster", "command", "message"),
+    [
+        ({"image": "--privileged"}, "config check", "an image's name"),
+        ({"image": {"engine": "podman"}}, "config check", "has no name"),
+        ({"image": "a", "ray_version": "2.61"}, "config check", "not supported with an image"),
+        ({"image": "a"}, "supervisor install --on head", "not supported with an image"),
+        *(
+            ({"image": {"name": "a", "run_options": [option]}}, "config check", message)
+            for option, message in {
+                "-e A=hunter2": "put it into env",
+                "--env=A=hunter2": "put it into env",
+                "-eA=hunter2": "put it into env",
+                "-e 'A=hunter2": "quotes",
+                "-u0": "SSH user",
+                "-v /a:/a bash": "only options",
+            }.items()
+        ),
+    ],
+)
+def test_unsupported_settings_are_refused_without_showing_secrets(tmp_path, cluster, command, message):
+    (tmp_path / "c.yaml").write_text(yaml.safe_dump({"cluster": cluster}))
+    done = call("--config", tmp_path / "c.yaml", *command.split())
+    assert done.exit_code
+    assert message in done.output
+    assert "hunter2" not in done.output
+
+
+def test_the_docker_section_is_imported_and_omissions_are_listed(tmp_path):
+    docker = {
+        "image": "ray:1",
+        "worker_image": "cuda",
+        "use_podman": True,
+        "run_options": ["-v", '"$HOME/my data":/data', "-e A=hunter2 --net=host", "-v $(pwd):/app"],
+        "worker_run_options": ["--gpus all", "-e B=$B"],
+    }
+    (tmp_path / "ray.yaml").write_text(yaml.safe_dump({"provider": {"head_ip": "a"}, "docker": docker}))
+    done = call("--config", tmp_path / "c.yaml", "config", "import", tmp_path / "ray.yaml")
+    data = yaml.safe_load((tmp_path / "c.yaml").read_text())
+    assert data["cluster"]["image"] == {"name": "ray:1", "engine": "podman", "run_options": ["-v '~/my data:/data'"]}
+    assert data["worker"] == {"image": {"name": "cuda", "run_options": ["--gpus all"]}, "env": {"A": "hunter2"}}
+    assert data["head"] == {"host": "a", "env": {"A": "hunter2"}}
+    assert all(omitted in done.output for omitted in ("--net=host", "$(pwd)", "-e B"))
+    assert "hunter2" not in done.output
+
+
+def test_options_stay_text_and_secrets_stay_off_the_command_line(home):
+    image = {"name": "ray:1", "run_options": ["--label 'a=$(id) !'", "-v ~/a:~/b"]}
+    spec = make_spec(home, image, env={"A": "hunter2"}, num_gpus=1)
+    argv = build_command_line(spec["pythons"], start, spec, "")
+    assert sum(map(len, argv)) < 120_000  # the login shell gets one argument, which Linux limits to 128 KiB
+    assert run(home, argv).returncode == 0
+    expected = {"a=$(id) !", f"{home}/a:{home}/b", f"{home}/t ann:{home}/t ann", "--gpus", "2000:2000", IMAGE_ID}
+    assert expected <= {*(home / "run").read_text().splitlines()}
+    assert "hunter2" not in (home / "run").read_text() + (home / "exec").read_text()
+
+
+def test_a_stop_needs_no_gpu_driver(home):
+    run(home, build_function_prefix(make_spec(home, {"name": "ray:1", "run_options": ["--gpus 2"]}), stop))
+    assert {"--rm", "--gpus"} & {*(home / "run").read_text().split()} == {"--rm"}
+
+
+@pytest.mark.parametrize("has_own_home", [False, True])
+def test_the_writable_home_does_not_hide_the_images_own(home, has_own_home):
+    run(home, build_container_command(make_spec(home), "try"), IMAGE_PATH=f"{home}/conda/bin" * has_own_home)
+    assert ("container-home" in (home / "run").read_text()) != has_own_home
+
+
+@pytest.mark.parametrize(
+    ("action", "state", "busy", "is_removed"),
+    [
+        ("release", "true {} x", "", True),
+        ("release", "true {} x", "yes", False),
+        ("release", "", "", False),
+        ("start", "", "", False),
+        ("start", "false {} x", "", True),
+        ("start", "true {} other-settings", "", True),
+        ("start", "true {} other-settings", "yes", False),
+        ("start", "true other-image x", "yes", True),
+    ],
+)
+def test_only_our_idle_or_outdated_container_is_removed(home, action, state, busy, is_removed):
+    spec = make_spec(home)
+    state = state.format(spec["container"]["environment"])
+    assert run(home, build_container_command(spec, action), STATE=state, BUSY=busy).returncode == 0
+    assert (home / "rm").exists() == is_removed
+
+
+@pytest.mark.parametrize(
+    ("engine", "action", "changes", "message"),
+    [
+        ("docker", "find", {}, "rootless Docker"),
+        ("podman", "find", {}, "enable-linger ann"),
+        ("docker", "try", {"log_dir": "logs"}, "absolute path"),
+        ("docker", "try", {"needs_mark": True}, "only the cluster's record names"),
+    ],
+)
+def test_an_unsuitable_node_runs_no_container(home, engine, action, changes, message):
+    make_program(home / "bin/loginctl", "#!/bin/sh\necho Linger=no\n")
+    spec = make_spec(home, {"name": "ray:1", "engine": engine}) | changes
+    done = run(home, build_container_command(spec, action), INFO="[name=rootless]")
+    assert message in str(make_container_error("head", spec["container"], done.stderr))
+    assert not (home / "run").exists()
+
+
+def test_the_watch_reports_a_missing_container_and_creates_none(home):
+    make_program(home / "bin/sleep", "#!/bin/sh\nexit 1\n")
+    done = run(home, build_container_command(make_spec(home), "watch"))
+    assert parse_answer_as_type(WatchMessage, done.stdout, "head")["heartbeat"]["running"] == []
+    assert not (home / "run").exists()
