@@ -171,7 +171,7 @@ class EnvironmentRollout:
 
     def _choose_target_environment(self, *, save_lockfile: bool = True) -> None:
         is_requested = has_requested_versions(self.target_environment, self._context.config.load())
-        if not is_requested or has_moved_tag(self._context):
+        if not is_requested or has_moved_tag(self._context, may_pull=save_lockfile):
             self._was_head_running = self.installer.is_head_running()
             if self._is_restart or not self._was_head_running:
                 self.target_environment = self.installer.resolve_requested_environment(save_lockfile=save_lockfile)

@@ -41,11 +41,11 @@ def resolve_images(context: ClusterContext, *, may_pull: bool) -> ImageLock:
     return ImageLock(sections=config.requested_images.sections, ids=ids)
 
 
-def has_moved_tag(context: ClusterContext) -> bool:
+def has_moved_tag(context: ClusterContext, *, may_pull: bool) -> bool:
     """Return whether a name of the cluster's images now stands for another image, as after a build or a pull."""
     if lock := context.config.load().image_lock:
         with suppress(NodeError, SshError):  # the pinned images may still do
-            return not resolve_images(context, may_pull=False).ids.items() <= lock.ids.items()
+            return not resolve_images(context, may_pull=may_pull).ids.items() <= lock.ids.items()
     return False
 
 

@@ -1,7 +1,7 @@
 """Builds the command prefix that runs a program in a node's container, by sending `container.sh`.
 
-Only a start creates the node's container. Without one, other programs get a temporary container, so that a query
-leaves nothing behind.
+Only a start creates the node's container. Without one, other programs run on the host or in a temporary container,
+and leave nothing behind.
 """
 
 from __future__ import annotations
@@ -13,15 +13,13 @@ import zlib
 from base64 import b64encode
 from collections.abc import Callable, Mapping
 from importlib.resources import files
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from sage_cluster.errors import NodeError
+from sage_cluster.on_node.protocol import ContainerSpec, Heartbeat
 from sage_cluster.ssh.text import escape_control_characters
 
-if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import ContainerSpec, Heartbeat
-
-Action = Literal["start", "run", "try", "host", "guess", "watch", "login", "release", "find", "pull"]
+Action = Literal["start", "run", "query", "try", "host", "guess", "watch", "login", "release", "find", "pull"]
 RUN_BASE64_SCRIPT_COMMAND = 'eval "$(echo "$0" | base64 -d)"'
 """Shell code that decodes and runs a script.
 
@@ -29,8 +27,8 @@ The script is sent as base64, because login shells differ in how they treat quot
 """
 SCRIPT = re.sub(r"(?m)^ *(#.*\n)?", "", files(__package__).joinpath("container.sh").read_text("utf-8"))
 START_FUNCTIONS = frozenset({"start", "start_head", "held_start"})
-FUNCTIONS_WITHOUT_GPUS = frozenset({"probe", "probe_repeatedly", "stop", "plan_stop", "read_log", "exchange"})
-"""The functions that must work although the GPU driver is broken."""
+FUNCTIONS_WITHOUT_RAY = frozenset({"probe", "probe_repeatedly", "stop", "plan_stop", "read_log"})
+"""The functions that must work although the image or the GPU driver is broken, if need be on the host."""
 HOST_MODULES = (".record", ".supervisor_home", ".authorized_keys")
 """The modules that need no Ray. The host's Python, if there is one, runs them faster and without the engine."""
 IDLE_HEARTBEAT: Heartbeat = {
@@ -60,15 +58,17 @@ def build_function_prefix(spec: Mapping[str, Any], node_function: Callable[..., 
         action = "guess"
     elif spec.get("is_trial"):
         action = "try"
+    elif name in FUNCTIONS_WITHOUT_RAY and not spec.get("versions"):
+        action = "query"
     else:
         action = "start" if name in START_FUNCTIONS else "watch" if name == "watch" else "run"
-    return build_container_command(spec, action, with_gpus=name not in FUNCTIONS_WITHOUT_GPUS)
+    return build_container_command(spec, action)
 
 
-def build_container_command(spec: Mapping[str, Any], action: Action, *, with_gpus: bool = True) -> list[str]:
+def build_container_command(spec: Mapping[str, Any], action: Action) -> list[str]:
     """Return the command line for an action of `container.sh`. Append the program to run, if the action has one."""
     container: ContainerSpec = spec["container"]
-    options = [*container["options"], *(container["gpu_options"] if with_gpus else ())]
+    options = [*container["options"], *(container["gpu_options"] if action in {"start", "run", "try"} else ())]
     directories = {"temp_dir": spec["temp_dir"], "log_dir": spec["log_dir"], "sage_home": container["sage_home"]}
     variables = {
         **directories,

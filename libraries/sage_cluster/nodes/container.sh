@@ -102,8 +102,10 @@ remove() {
 # The last name is that of a start or stop that holds the node lock.
 is_busy() {
     # shellcheck disable=SC2016
-    "$engine" exec "$container" sh -c 'for file in /proc/[0-9]*/comm; do read -r name <"$file" || continue
-        case $name in raylet | gcs_server | sage???????????) exit 0 ;; esac; done; exit 1' >/dev/null 2>&1
+    output=$("$engine" exec "$container" sh -c 'for file in /proc/[0-9]*/comm; do read -r name <"$file" || continue
+        case $name in raylet | gcs_server | sage???????????) exit 0 ;; esac; done; exit 3' 2>&1)
+    case $? in 0) return 0 ;; 3) return 1 ;; esac
+    is_running && fail "the container $container does not answer: $output" "try again, or remove it with '$engine rm --force'"
 }
 
 create() {
@@ -130,7 +132,10 @@ case $action in
     start)
         mkdir -p "$HOME/.sage/state"
         (create) 9>>"$HOME/.sage/state/$container.lock" && in_container "$@" ;;
-    run) if is_running; then in_container "$@"; else in_temporary_container "$@"; fi ;;
+    run | query)
+        ! is_running || in_container "$@"
+        [ "$action" = query ] && host_has_python && check_engine && exec "$@"
+        in_temporary_container "$@" ;;
     try) in_temporary_container "$@" ;;
     host | guess)
         [ "$action" = host ] && host_has_python && exec "$@"

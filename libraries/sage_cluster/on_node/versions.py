@@ -10,7 +10,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
+from sage_cluster.on_node.environment import (
+    EnvironmentNotFoundError,
+    RayEnvironment,
+    environment_of,
+    python_of_script,
+    run,
+)
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import get_environ_value
 from sage_cluster.on_node.timeouts import describe_query_error
@@ -75,11 +81,11 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> RayAndPython
 
 
 def check_image(spec: NodeSpec) -> ImageCheckResponse:
-    """Return the versions in the image in which this runs. Raises CannotError if it has no Ray."""
+    """Return the versions in the image in which this runs. Raises EnvironmentNotFoundError if it has no Ray."""
     try:
         return {"versions": query_ray_versions(environment_of(spec))}
     except CannotError as error:
-        raise CannotError(
+        raise EnvironmentNotFoundError(
             f"the image {spec['container']['name']} has no usable Ray: {str(error).partition('; to have')[0]}; "
             "name an image with ray[default], or say where it is with ray_command"
         ) from error

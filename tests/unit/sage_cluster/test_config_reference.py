@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from sage_cluster.config.node_settings import HealthCheck, Section
+from sage_cluster.config.node_settings import HealthCheck, Image, Section
 from sage_cluster.config.reference import render_reference
 from sage_cluster.config.schema import Config
 from sage_cluster.config.workers import Worker, WorkerGroup
@@ -18,7 +18,7 @@ def test_every_key_has_a_row_with_a_meaning() -> None:
     sections = [value for _, value in Config() if isinstance(value, Section)]
     keys = {
         key
-        for section in (*sections, Worker(host="a"), WorkerGroup(), HealthCheck())
+        for section in (*sections, Worker(host="a"), WorkerGroup(), HealthCheck(), Image())
         for key in type(section).model_fields
     }
     assert {row[0] for row in rows} == keys | {

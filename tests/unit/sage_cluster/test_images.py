@@ -26,7 +26,7 @@ case $1 in
     container) [ -n "${STATE+set}" ] && echo "$STATE" ;;
     image) echo "sha256:aa [PATH=${IMAGE_PATH:-/bin}]" ;;
     info) echo "${INFO:-}" ;;
-    exec) [ "$2" = --interactive ] || [ -n "${BUSY:-}" ] ;;
+    exec) [ "$2" = --interactive ] || exit "${BUSY:-3}" ;;
 esac
 """
 
@@ -138,7 +138,14 @@ def test_options_stay_text_and_secrets_stay_off_the_command_line(home):
     assert "hunter2" not in (home / "run").read_text() + (home / "exec").read_text()
 
 
+def test_a_container_that_cannot_be_asked_is_kept(home):
+    done = run(home, build_container_command(make_spec(home), "release"), STATE="true a b", BUSY="126")
+    assert "does not answer" in done.stderr
+    assert not (home / "rm").exists()
+
+
 def test_a_stop_needs_no_gpu_driver(home):
+    make_program(home / "bin/python3", "#!/bin/sh\nexit 1\n")
     run(home, build_function_prefix(make_spec(home, {"name": "ray:1", "run_options": ["--gpus 2"]}), stop))
     assert {"--rm", "--gpus"} & {*(home / "run").read_text().split()} == {"--rm"}
 
@@ -153,13 +160,13 @@ def test_the_writable_home_does_not_hide_the_images_own(home, has_own_home):
     ("action", "state", "busy", "is_removed"),
     [
         ("release", "true {} x", "", True),
-        ("release", "true {} x", "yes", False),
+        ("release", "true {} x", "0", False),
         ("release", "", "", False),
         ("start", "", "", False),
         ("start", "false {} x", "", True),
         ("start", "true {} other-settings", "", True),
-        ("start", "true {} other-settings", "yes", False),
-        ("start", "true other-image x", "yes", True),
+        ("start", "true {} other-settings", "0", False),
+        ("start", "true other-image x", "0", True),
     ],
 )
 def test_only_our_idle_or_outdated_container_is_removed(home, action, state, busy, is_removed):
