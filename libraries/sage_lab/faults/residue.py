@@ -55,6 +55,8 @@ _LEAK_LABEL_BY_FIELD: dict[Literal["tables", "legacy_tables", "queues", "mounts"
     "mounts": "mount",
     "stopped": "stopped process",
 }
+_TRANSIENT_MOUNT_PREFIXES = (f"{HOST_MOUNTS_DIRECTORY}/", "/var/lib/docker/", "/run/docker/")
+"""The lab's mounts come and go with the applications, and Docker's with a cluster that runs in an image."""
 _FAULT_ARTIFACT_PATTERN = re.compile(
     r"sage[-_](lab-)?fault| -I -S - "
 )  # matches the names of objects that faults create, and the command line of a node's agent
@@ -131,9 +133,8 @@ def _find_node_leaks(
     if old_state is None or new_state is None:
         return changes
     for key, label in _LEAK_LABEL_BY_FIELD.items():
-        # The lab's own mounts of this machine's files come and go with the applications.
         old_items, new_items = (
-            [item for item in state[key] if not item.startswith(f"{HOST_MOUNTS_DIRECTORY}/")]
+            [item for item in state[key] if not item.startswith(_TRANSIENT_MOUNT_PREFIXES)]
             for state in (old_state, new_state)
         )
         changes += [

@@ -37,6 +37,7 @@ def test_nothing_changed_is_no_residue() -> None:
     assert compare(BEFORE, after()) == []
     assert compare(BEFORE, after(free=2**30 - 2**20)) == []
     assert compare(BEFORE, after(tables=[])) == []
+    assert compare(BEFORE, after(mounts=["/", "/proc", "/var/lib/docker/overlay2/ab/merged"])) == []
     # A look that took long bounds the clock loosely.
     assert compare(BEFORE, after(clock=(-8.0, 0.5))) == []
 

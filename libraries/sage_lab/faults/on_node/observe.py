@@ -124,6 +124,7 @@ def _find_unexpected_processes() -> dict[str, str]:
         if (
             pid in excluded_pids
             or is_kernel_thread
+            or "/containerd-shim" in processes.read_executable_path(pid)  # the container's own processes still count
             or processes.read_owner_uid(pid) == cluster_user_uid
             or not processes.read_state(pid, start_time)
         ):
