@@ -19,6 +19,7 @@ from benchmarks import (
     deployment,
     failover,
     fanout,
+    images,
     lab_commands,
     ray_up,
     scale,
@@ -209,6 +210,13 @@ def ray_up_command(lab: str, workers: int, repeat: int) -> None:
 def bare_nodes_command(lab: str, workers: int, repeat: int) -> None:
     """Compare automatic and manual cluster setup on nodes without Python or Ray."""
     _print_json(bare_nodes.measure_bare_nodes(lab, workers, repeat))
+
+
+@main.command("image")
+@repeat_option
+def image_command(repeat: int) -> None:
+    """Compare a start in an image with `docker run` and `ray start`, under scripts/engines/with-lab.sh docker."""
+    _print_json(images.measure_image_start(repeat))
 
 
 @main.command("failover")

@@ -83,7 +83,7 @@ class ClusterStarter:
             *self._taskset_prefixes.get("head", ()),
             "env",
             "RAY_AUTH_MODE=disabled",
-            self._head.spec["pythons"][0],
+            self._head.spec["python_path"],
             "-",
             gcs_address,
         ]
@@ -92,7 +92,7 @@ class ClusterStarter:
             started_at = time.monotonic()
             details = start_cluster() | {"started": round(time.monotonic() - started_at, 3)}
             result = self._lab.run("head", argv, user="sage", timeout=DRIVER_TIMEOUT_SECONDS, stdin=smoke_test_source)
-            if result.returncode or len(json.loads(result.stdout.splitlines()[-1])) != len(self._lab.nodes):
+            if result.returncode or len(json.loads(result.stdout.splitlines()[-1])) != 1 + len(self._workers):
                 raise BenchmarkError(
                     (result.stdout + result.stderr)[-1000:], where="the first task", fix="see Ray's logs"
                 )
@@ -132,10 +132,10 @@ class ClusterStarter:
                 argument
                 for argument in node_result.details["command"]
                 if not argument.startswith(DYNAMIC_AGENT_PORT_OPTIONS)
-            ] != self._build_start_command(node):
+            ] != self.build_start_command(node):
                 raise BenchmarkError(
                     f"the manager ran {node_result.details['command']}, "
-                    f"the floor runs {self._build_start_command(node)}",
+                    f"the floor runs {self.build_start_command(node)}",
                     where=node_result.name,
                     fix="make the two commands the same again, or the ratio means nothing",
                 )
@@ -177,7 +177,7 @@ class ClusterStarter:
                 "env",
                 "RAY_AUTH_MODE=disabled",
                 temp_dir_assignment,
-                *self._build_start_command(node),
+                *self.build_start_command(node),
             ],
             user="sage",
             timeout=timeout_seconds,
@@ -189,7 +189,7 @@ class ClusterStarter:
             )
         return round(time.monotonic() - started_at, 3)
 
-    def _build_start_command(self, node: RayNode) -> list[str]:
+    def build_start_command(self, node: RayNode) -> list[str]:
         environment = RayEnvironment(node.spec["ray_command"], node.spec["pythons"][0], (), {})
         spec: NodeSpec = {**node.spec, "head_host": self._lab.node("head").cluster_address}  # as the manager does
         return build_ray_start_argv(spec, environment, self._lab.node(node.name).cluster_address)

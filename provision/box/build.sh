@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Build the box sage-lab from Debian's own packages, without any box server: a Debian 12 with Ray in /opt/sage.
-# usage: provision/box/build.sh [check|disk|name]
+# usage: provision/box/build.sh [check|disk [DEBIAN PACKAGE]...|name]
 # The box for Vagrant goes to results/box/sage-lab.box. 'disk' makes results/box/sage-lab.raw instead, with which machines by
 # User Mode Linux start, without Vagrant and without a kernel; 'check' only checks what is needed; 'name' prints
 # the name that the box gets in Vagrant, which changes with everything that it is built from.
@@ -89,6 +89,7 @@ packages=(
     systemd systemd-sysv libpam-systemd systemd-timesyncd libnss-myhostname dbus udev openssh-server sudo iproute2
     iputils-ping nftables procps psmisc e2fsprogs util-linux python3 python3-venv ca-certificates kmod
     postgresql redis-server   # for `Start Dependency`: the machines may have no access to a package mirror
+    "${@:2}"
 )
 [[ "$what" == disk ]] || packages+=(linux-image-cloud-amd64 initramfs-tools syslinux mtools fdisk)
 # An initrd with the disk's drivers only: under emulation, unpacking the usual one is a large part of a boot.

@@ -17,6 +17,7 @@ RAY_RELEASES = (
 )
 """The newest patch of each minor release that pyproject.toml allows."""
 DEFECT_SHARDS = 60
+WITH_ENGINE_LAB = "scripts/engines/with-lab.sh"
 APPLICATION_ROWS = (
     "A Service Survives A Killed Raylet",
     "A Service Loses No Writes When Its Database Is Killed",
@@ -88,6 +89,13 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
         "production": (suite("production"),),
         "training": (suite("training"),),
         "lab": (integration("lab", "**/test_*.py"),),
+        "images": (
+            Suites("in-an-image", (WITH_ENGINE_LAB, "docker"), path="robot/lifecycle.robot"),
+            *(
+                Suites(name, (WITH_ENGINE_LAB, name), path=f"tests/images/{name}.robot")
+                for name in ("docker", "podman")
+            ),
+        ),
     }
     return {name: _in_sequence(*steps) for name, steps in steps_by_slice.items()}
 

@@ -15,13 +15,13 @@ from pathlib import Path
 from xml.etree.ElementTree import ParseError
 
 import psutil
-from scripts.tiers.contents import ROOT, Tier
+from scripts.tiers.contents import ROOT, WITH_ENGINE_LAB, Tier
 from scripts.tiers.steps import Status, Step, TestStep
 from scripts.tiers.verdict import StepResult
 
 UNSET_VARIABLES = frozenset({"PYTHONDONTWRITEBYTECODE", "MAKEFLAGS", "MAKELEVEL", "SHARD", "TIER", "RERUN"})
 """Without bytecode, hundreds of processes would each compile the libraries. RERUN would hide first attempts."""
-FAILED_TEST_EXIT_STATUSES = {"pytest": {1}, "scripts/unit.sh": {1}, "sage-test": {1, 3, 4}}
+FAILED_TEST_EXIT_STATUSES = {"pytest": {1}, "scripts/unit.sh": {1}, "sage-test": {1, 3, 4}, WITH_ENGINE_LAB: {1, 3, 4}}
 """The exit statuses with which a program has run to its end and found failures."""
 INTERRUPT_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 

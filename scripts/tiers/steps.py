@@ -84,7 +84,10 @@ class Pytest(TestStep):
 
 @dataclass(frozen=True)
 class Suites(TestStep):
-    """The Robot tests in ``path`` that the tags and names select. ``is_main`` puts their report at the top."""
+    """The Robot tests in ``path`` that the tags and names select. ``is_main`` puts their report at the top.
+
+    ``arguments`` is a command that provides a special lab, and runs the rest of its command line.
+    """
 
     path: str = "robot"
     include: tuple[str, ...] = ()
@@ -95,10 +98,18 @@ class Suites(TestStep):
     def command(self, directory: Path) -> list[str]:
         selection = {"--include": self.include, "--exclude": self.exclude, "--test": self.tests}
         options = [word for option, values in selection.items() for value in values for word in (option, value)]
-        return ["sage-test", "run", *options, "--outputdir", str(self.result_file(directory).parent), self.path]
+        return [
+            *self.arguments,
+            "sage-test",
+            "run",
+            *options,
+            "--outputdir",
+            str(self.result_file(directory).parent),
+            self.path,
+        ]
 
     def rerun_command(self, directory: Path) -> list[str]:
-        return ["sage-test", "rerun", str(self.result_file(directory).parent)]
+        return [*self.arguments, "sage-test", "rerun", str(self.result_file(directory).parent)]
 
     def result_file(self, directory: Path, *, rerun: bool = False) -> Path:  # noqa: ARG002 - a rerun is merged into it
         return (directory if self.is_main else directory / self.name) / "output.xml"

@@ -26,7 +26,7 @@ def steps(kind, *tiers):
 
 @pytest.fixture(scope="module")
 def select():
-    everything = running.TestSuite.from_file_system(ROOT / "robot")
+    everything = running.TestSuite.from_file_system(ROOT / "robot", ROOT / "tests/images")
     everything.visit(TemplateRowSelector(*(name for name in contents.APPLICATION_ROWS if ": " in name)))
 
     def select_tests(*selections):
