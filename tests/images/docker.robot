@@ -81,6 +81,23 @@ Cluster Moves Out Of An Image And Back
     Then The Operation Should Succeed
     And Ray Should Run In The Image    ${IMAGE}    @{NODES}
 
+Rolling Restart And Head Move Keep The Image
+    Given The Supervised Cluster Is Running
+    And Command Should Exit With    0    restart --rolling
+    When Command Should Exit With    0    head move new-worker
+    Then Ray Should Run In The Image    ${IMAGE}    new-worker    @{WORKERS}
+    And Nodes Should Have No Container    head
+    When Command Should Exit With    0    head move head
+    Then Nodes Should Have No Container    new-worker
+
+Colleague Whose File Lacks The Image Stops The Containers
+    Given The Supervised Cluster Is Running
+    ${stop}=    Catenate    grep -v image: "$SAGE_CONFIG" > "$SAGE_CONFIG.old" && touch -d 2020-01-01 "$SAGE_CONFIG.old"
+    ...    && sage-cluster --config "$SAGE_CONFIG.old" stop
+    ${colleague}=    Run Process    sage-lab    exec    --    sh    -c    ${stop}
+    Then Should Be Equal    ${colleague.rc}    ${0}    ${colleague.stderr}
+    And Nodes Should Have No Container    @{NODES}
+
 Stop Removes Only The Cluster's Containers
     Given The Supervised Cluster Is Running
     And Run On Node    worker-1    docker run --detach --init --name sage-other --entrypoint sleep ${IMAGE} 999

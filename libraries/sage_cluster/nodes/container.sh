@@ -18,13 +18,14 @@ done
 # Sets 'state' to "true|false ENVIRONMENT SETTINGS". It is empty unless the container exists and has our label.
 read_state() {
     state=$("$engine" container inspect --format \
-        '{{with index .Config.Labels "sage-cluster"}}{{$.State.Running}} {{.}}{{end}}' "$container" 2>/dev/null)
+        '{{if index .Config.Labels "sage-cluster"}}{{.State.Running}} {{index .Config.Labels "sage-cluster"}}{{end}}' \
+        "$container" 2>/dev/null)
 }
 is_running() { read_state && [ "${state%% *}" = true ]; }
 
 check_engine() {
     command -v "$engine" >/dev/null || fail "$engine is not installed" "install it, or name the other one in image.engine"
-    output=$("$engine" ps --quiet 2>&1) || case $engine:$output in
+    output=$("$engine" ps --format '<{{.Names}}>' 2>&1) || case $engine:$output in
         docker:*[Pp]ermission\ denied*) fail "$user has no permission to use docker" "sudo usermod -aG docker $user" ;;
         *) fail "$engine does not answer: $output" "start or repair it, then try again" ;;
     esac
@@ -154,7 +155,9 @@ case $action in
         [ ! -t 0 ] || set -- --tty --env TERM "$@"
         exec "$engine" exec --interactive "$@" ;;
     release)
-        read_state || check_engine
+        if ! read_state && check_engine; then
+            case $output in *"<$container>"*) fail "the container $container cannot be inspected" "check $engine, then try again" ;; esac
+        fi
         [ -z "$state" ] || is_busy || remove ;;
     find | pull)
         if ! has_image; then

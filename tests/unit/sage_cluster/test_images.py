@@ -25,6 +25,7 @@ printf '%s\\n' "$@" >>"$HOME/$1"
 case $1 in
     container) [ -n "${STATE+set}" ] && echo "$STATE" ;;
     image) echo "sha256:aa [PATH=${IMAGE_PATH:-/bin}]" ;;
+    ps) [ -z "${LISTED:-}" ] || echo "<$(tail -n 1 "$HOME/container")>" ;;
     info) echo "${INFO:-}" ;;
     exec) [ "$2" = --interactive ] || exit "${BUSY:-3}" ;;
 esac
@@ -142,6 +143,11 @@ def test_a_container_that_cannot_be_asked_is_kept(home):
     done = run(home, build_container_command(make_spec(home), "release"), STATE="true a b", BUSY="126")
     assert "does not answer" in done.stderr
     assert not (home / "rm").exists()
+
+
+def test_a_container_that_cannot_be_inspected_does_not_count_as_removed(home):
+    done = run(home, build_container_command(make_spec(home), "release"), LISTED="yes")
+    assert (done.returncode, "cannot be inspected" in done.stderr) == (125, True)
 
 
 def test_a_stop_needs_no_gpu_driver(home):
