@@ -47,6 +47,8 @@ class HeadManager:
         restarts from its saved state and keeps its workers. The state is saved only if ``recovery.keep_workers`` was
         enabled. In all other cases, the head starts without workers.
 
+        The result has a NodeError's text if an image is configured to which no start of the cluster has switched yet.
+
         ``wait`` is the number of seconds to wait for another operation to end. Raises ClusterBusyError or ConfigError.
         """
         validate_operation_options(wait=wait, fence=fence, recover=recover)

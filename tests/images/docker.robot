@@ -92,7 +92,8 @@ Rolling Restart And Head Move Keep The Image
 
 Colleague Whose File Lacks The Image Stops The Containers
     Given The Supervised Cluster Is Running
-    ${stop}=    Catenate    grep -v image: "$SAGE_CONFIG" > "$SAGE_CONFIG.old" && touch -d 2020-01-01 "$SAGE_CONFIG.old"
+    ${stop}=    Catenate
+    ...    grep -v image: "$SAGE_CONFIG" > "$SAGE_CONFIG.old" && touch -d 2020-01-01 "$SAGE_CONFIG.old"
     ...    && sage-cluster --config "$SAGE_CONFIG.old" stop
     ${colleague}=    Run Process    sage-lab    exec    --    sh    -c    ${stop}
     Then Should Be Equal    ${colleague.rc}    ${0}    ${colleague.stderr}

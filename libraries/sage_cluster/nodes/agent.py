@@ -220,7 +220,7 @@ class RayNodes:
             self.manage_container(node, "release", 2 * node.spec["answer_timeout"])
 
     def manage_container(self, node: RayNode, action: Action, timeout: float) -> str:
-        """Run an action of `container.sh` on the node's host, and return its output."""
+        """Run an action of `container.sh` on the node's host, and return its output. Raises NodeError."""
         result = self._pool.run(node.target, build_container_command(node.spec, action), timeout=timeout)
         if result.returncode:
             raise make_container_error(node.name, node.spec["container"], result.stderr)

@@ -98,6 +98,11 @@ def test_a_colleague_with_an_old_file_adds_a_worker_with_the_same_files(nodes, c
     assert (nodes.release(), len(nodes.installed["c"])) == ("2.61", 1)
 
 
+def test_the_head_alone_does_not_start_outside_of_a_configured_image(nodes):
+    assert "sage-cluster start" in nodes.operator("me", OWN + "cluster: {image: ray}").head.start().error
+    assert not nodes.running()
+
+
 def test_only_a_new_session_of_the_whole_cluster_switches(nodes, cluster):
     nodes.crash("a")
     assert "the cluster uses Python 3.10" in str(cluster.start_cluster().nodes[0].details["warnings"])
