@@ -40,7 +40,10 @@ def print_findings(findings: Sequence[Finding], *, can_run_lab: bool) -> None:
     for finding in findings:
         if finding.group != current_group:
             current_group = finding.group
-            click.secho(current_group, bold=True)
+            note = (
+                "" if current_group == findings[0].group else f" (optional: a {findings[0].group} needs none of this)"
+            )
+            click.secho(current_group + note, bold=True)
         status_label = _colour_status("ok  " if finding.good else "FAIL", is_ok=finding.good)
         click.echo(f"  {status_label} {finding.check}: {finding.found}")
         if not finding.good:

@@ -29,6 +29,7 @@ def doctor(monkeypatch):
 
 
 def test_what_only_virtual_machines_lack_does_not_fail_it(doctor):
+    assert "VM lab (optional" in doctor(has_runc=True).stdout
     result = doctor("--json", has_runc=True)
     report = json.loads(result.stdout)
     assert (result.exit_code, report["fit"]) == (0, True)
