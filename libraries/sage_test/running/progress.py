@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from rich.console import Console, Group, RenderableType
+from rich.file_proxy import FileProxy
 from rich.live import Live
 from rich.text import Text
 from robot import result, running
@@ -143,6 +144,8 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
                     vertical_overflow="crop",
                 )
                 self._live_display.start()
+                # Robot writes a keyword's console lines there, and they would continue the display's last line.
+                sys.__stdout__ = FileProxy(self._rich_console, self._rich_console.file)  # type: ignore[misc,assignment]
         if data.tests:
             self._print(Text(f"\n{data.full_name}", style="bold"))
 
@@ -198,9 +201,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         if result.message:
             self._print(Text(f"{data.full_name}: {result.message.strip()}", style="bold red"))
         if result.parent is None:
-            if self._live_display:
-                self._live_display.stop()
-                self._live_display = None
+            self._stop_live_display()
             counts = result.statistics
             totals_text = f"{counts.passed} passed, {counts.failed} failed, {counts.skipped} skipped"
             self._print(Text(f"\n{totals_text}, in {self._tracker.elapsed_time_text}"))
@@ -218,6 +219,12 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         else:
             super().message(msg)
 
+    def _stop_live_display(self) -> None:
+        if self._live_display:
+            sys.__stdout__ = self._rich_console.file  # type: ignore[misc,assignment]
+            self._live_display.stop()
+            self._live_display = None
+
     def _print(self, text: Text) -> None:
         self._rich_console.print(text)
         if self._rich_console.file:
@@ -234,7 +241,8 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             lines.append(Text(current_test_prefix + self._live_step_text, no_wrap=True, overflow="ellipsis"))
         node_state_parts: list[str | tuple[str, str]] = []
         for node, state in (self._timeline.get_latest_states() if self._timeline else {}).items():
-            node_state_parts += [f"{node} ", (state, get_state_colour(state)), "  "]
+            if node != "controller":  # it is no node, and reports only the start of a step
+                node_state_parts += [f"{node} ", (state, get_state_colour(state)), "  "]
         if node_state_parts:
             lines.append(Text.assemble(*node_state_parts, no_wrap=True, overflow="ellipsis"))
         return Group(*lines)

@@ -56,8 +56,7 @@ class TrialProgress(Progress):
     def end_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
         del data
         self._suite_ended.set()
-        if self._live_display:
-            self._live_display.stop()
+        self._stop_live_display()
         if result.has_teardown and result.teardown.failed:
             self._print(Text(f"cleaning up failed: {result.teardown.message}", style="bold red"))
         self._print(Text(f"\nfinished in {self._tracker.elapsed_time_text}"))
