@@ -48,8 +48,8 @@ PROMISE_DESCRIPTIONS = {
     "fail as documented": "Every request ends with an answer or a Ray error.",
     MIN_ANSWERED_PERCENT_PHRASE: "This share of all requests gets an answer, whether Ray may retry them or "
     "not: 'answer at least 99.9 %'.",
-    MAX_STALL_PHRASE: "After the warm-up, no wait for an answer is longer than this: 'stall at most 10 s'. A service "
-    "stalls while a request and all later ones are overdue.",
+    MAX_STALL_PHRASE: "After the warm-up, no stall is longer than this: 'stall at most 10 s'. A workload stalls "
+    "while it waits for an answer, and a service while a request and all later ones are overdue.",
     MAX_LATENCY_PHRASE: "A limit for any latency percentile; failed requests count as the slowest: "
     "'p99 at most 500 ms'.",
     MAX_ANSWER_TIME_PHRASE: "Every request, or every one of a name, is answered this fast: "
