@@ -166,7 +166,7 @@ class HeadMove:
         return (
             Config.model_validate(data)
             .model_copy(update={"head": head})
-            .with_environment_name(self._config.environment_name)
+            .with_environment_name(self._config.environment_name, self._config.image_lock)
         )
 
     def _update_config_file(self) -> None:

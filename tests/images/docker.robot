@@ -93,9 +93,9 @@ Rolling Restart And Head Move Keep The Image
 Colleague Whose File Lacks The Image Stops The Containers
     Given The Supervised Cluster Is Running
     ${stop}=    Catenate
-    ...    grep -v image: "$SAGE_CONFIG" > "$SAGE_CONFIG.old" && touch -d 2020-01-01 "$SAGE_CONFIG.old"
-    ...    && sage-cluster --config "$SAGE_CONFIG.old" stop
-    ${colleague}=    Run Process    sage-lab    exec    --    sh    -c    ${stop}
+    ...    cd "$(mktemp -d -p .)" && grep -v image: "$SAGE_CONFIG" > old.yaml && touch -d 2020-01-01 old.yaml
+    ...    && sage-cluster --config old.yaml stop
+    ${colleague}=    Run Process    sage-lab    exec    --    sh    -c    ${stop}    cwd=${OUTPUT DIR}
     Then Should Be Equal    ${colleague.rc}    ${0}    ${colleague.stderr}
     And Nodes Should Have No Container    @{NODES}
 
