@@ -242,12 +242,12 @@ def _is_session_leader(pid: int) -> bool:
 
 
 def find_supervisor_pids(config_path: Path) -> list[int]:
-    """Return the PIDs of the local supervisor processes that use the given configuration file."""
-    supervisor_arguments = {"supervise", str(config_path)}
+    """Return the PIDs of the local supervisor processes that use the given configuration file, or a link to it."""
     return [
         process.pid
         for process in psutil.process_iter(["cmdline"])
-        if supervisor_arguments <= {*(process.info["cmdline"] or ())}
+        if "supervise" in (argv := process.info["cmdline"] or ())
+        and os.path.realpath(config_path) in map(os.path.realpath, filter(os.path.isabs, argv))
     ]
 
 
