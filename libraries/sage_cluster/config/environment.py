@@ -73,7 +73,7 @@ def has_requested_versions(name: str, config: Config) -> bool:
         if name != config.environment_name or not (lock := config.image_lock) or any(configured_versions):
             return False
         return all(
-            str(lock.get_image(sections)) == str(config.requested_images.get_image(sections))
+            lock.get_image(sections) == config.requested_images.get_image(sections)
             for sections in map(config.list_image_sections, (None, *config.workers))
         )
     if not (match := ENVIRONMENT_NAME_PATTERN.fullmatch(name)):

@@ -29,7 +29,7 @@ class ImageLock(BaseModel, frozen=True):
         """Merge the sections of one node, given from general to specific. Returns None if none has an image."""
         image = None
         for section in filter(None, map(self.sections.get, section_names)):
-            image = section.extend(image) if image else section
+            image = section.extend(image or Image())
         return image
 
     def describe(self) -> str:
