@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Iterable
 from typing import NamedTuple
 
+_GPU_RUNTIME_VARIABLES = ("NVIDIA_VISIBLE_DEVICES=", "NVIDIA_DRIVER_CAPABILITIES=", "NVIDIA_DISABLE_REQUIRE=")
 _REFUSAL_BY_OPTION = {
     **dict.fromkeys(
         ("--net", "--network", "--ipc", "--uts", "--hostname", "-h", "--publish", "-p", "--publish-all", "-P"),
@@ -30,8 +31,8 @@ class RunOption(NamedTuple):
 
     @property
     def is_env_assignment(self) -> bool:
-        """Whether the option gives a variable's value. NVIDIA's do not count, because the engine has to see them."""
-        return self.name in {"-e", "--env"} and "=" in self.value and not self.value.startswith("NVIDIA_")
+        """Whether the option gives a variable's value, other than one that the engine's GPU runtime has to see."""
+        return self.name in {"-e", "--env"} and "=" in self.value and not self.value.startswith(_GPU_RUNTIME_VARIABLES)
 
     @property
     def selects_gpus(self) -> bool:

@@ -94,6 +94,7 @@ def test_a_repair_stays_on_the_host_until_the_cluster_has_switched():
             for option, message in {
                 "-e A=hunter2": "put it into env",
                 "--env=A=hunter2": "put it into env",
+                "-e NVIDIA_API_KEY=hunter2": "put it into env",
                 "-eA=hunter2": "put it into env",
                 "-e 'A=hunter2": "quotes",
                 "-u0": "SSH user",
