@@ -52,25 +52,12 @@ class HeadManager:
         ``wait`` is the number of seconds to wait for another operation to end. Raises ClusterBusyError or ConfigError.
         """
         validate_operation_options(wait=wait, fence=fence, recover=recover)
-
-        def start() -> list[OperationResult]:
-            config = self._config.load()
-            if config.requested_images.sections and not config.image_lock and not self.status().processes:
-                raise NodeError(
-                    "the cluster has not switched to the configured image yet, so Ray would run outside of it",
-                    where=config.head.host,
-                    fix="run 'sage-cluster start' once",
-                )
-            return [start_head(self._context, StartRequest(fence, recover)).result]
-
-        return self._run_operation("start", wait, start)
+        return self._run_operation("start", wait, lambda: [self._start(StartRequest(fence, recover))])
 
     def start_in_stages(self, *, on_stage: Callable[[str], None], fence: bool = False) -> OperationResult:
         """Deprecated: use `start`."""
         warn_deprecated("start_in_stages", "start")
-        return self._run_operation(
-            "start", 0.0, lambda: [start_head(self._context, StartRequest(fence), on_stage).result]
-        )
+        return self._run_operation("start", 0.0, lambda: [self._start(StartRequest(fence), on_stage)])
 
     @accept_deprecated_positional("force", "wait")
     def stop(self, *, force: bool = False, wait: float = 0.0) -> OperationResult:
@@ -93,6 +80,7 @@ class HeadManager:
         validate_operation_options(wait=wait, check=check)
 
         def restart_head() -> list[NodeResult | OperationResult]:
+            self._refuse_start_outside_of_image()
             self.check_restart(nodes=check)
             stop_result = self._stop(force=False)  # the head stays wanted, so the supervisor retries a failed start
             return [start_head(self._context, StartRequest()).result if stop_result.success else stop_result]
@@ -194,6 +182,19 @@ class HeadManager:
         self._config.load()  # a wrong configuration is reported at once, not after the wait
         operation = Operation(Kind.NODES, f"{action} head", ("head", action, *format_flags(**cli_flags)))
         return self._context.operations.run(operation, operation_body, wait=wait_seconds)
+
+    def _refuse_start_outside_of_image(self) -> None:
+        config = self._config.load()
+        if config.requested_images.sections and not config.image_lock and not self.status().processes:
+            raise NodeError(
+                "the cluster has not switched to the configured image yet, so Ray would run outside of it",
+                where=config.head.host,
+                fix="run 'sage-cluster start' once",
+            )
+
+    def _start(self, request: StartRequest, on_stage: Callable[[str], None] | None = None) -> OperationResult:
+        self._refuse_start_outside_of_image()
+        return start_head(self._context, request, on_stage).result
 
     def _stop(self, force: bool) -> NodeResult:
         return WorkerSteps(self._context).stop([get_head_node(self._config.load())], force)[0]

@@ -98,8 +98,10 @@ def test_a_colleague_with_an_old_file_adds_a_worker_with_the_same_files(nodes, c
     assert (nodes.release(), len(nodes.installed["c"])) == ("2.61", 1)
 
 
-def test_the_head_alone_does_not_start_outside_of_a_configured_image(nodes):
-    assert "sage-cluster start" in nodes.operator("me", OWN + "cluster: {image: ray}").head.start().error
+@pytest.mark.parametrize("action", ["start", "restart"])
+def test_the_head_alone_does_not_start_outside_of_a_configured_image(nodes, action):
+    head = nodes.operator("me", OWN + "cluster: {image: ray}").head
+    assert "sage-cluster start" in getattr(head, action)().error
     assert not nodes.running()
 
 
