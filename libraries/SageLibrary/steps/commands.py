@@ -1,12 +1,15 @@
-"""Runs `sage-cluster` inside this process and checks its output."""
+"""Runs `sage-cluster` and checks its output."""
 
 from __future__ import annotations
 
 import json
 import shlex
+import subprocess
+import sys
 import warnings
 from pathlib import Path
 
+import click
 from click.testing import CliRunner, Result
 from robot.api import logger
 
@@ -14,7 +17,7 @@ from sage_cluster import NodeResult, OperationResult
 from sage_cluster.cli import main
 from SageLibrary.context import Context
 
-COMMANDS_WITH_ERRORS_ON_STDOUT = {"status", "wait", "setup-ssh"}
+COMMANDS_WITH_ERRORS_ON_STDOUT = {"status", "wait", "setup-ssh", "ssh"}
 """Commands that may exit with a non-zero status and explain the reason on standard output instead of standard error."""
 NONEXISTENT_CONFIG_PATH = "/dev/null/config.yaml"
 """An invalid path for SAGE_CONFIG, to check that ``--config`` takes precedence."""
@@ -22,8 +25,18 @@ CLI_ENVIRON_OVERRIDES = {"SAGE_CONFIG": NONEXISTENT_CONFIG_PATH, "VISUAL": "true
 """The environment variables for `sage-cluster` commands. The editor is set to a program that does nothing."""
 
 
+@click.command()
+@click.argument("arguments", nargs=-1)
+def _run_in_child(arguments: tuple[str, ...]) -> None:
+    argv = [sys.executable, "-m", "sage_cluster.cli", *arguments]
+    child = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    click.echo(child.stdout, nl=False)
+    click.echo(child.stderr, nl=False, err=True)
+    sys.exit(child.returncode)
+
+
 def run_cli_command(context: Context, command: str, config_path: Path | None = None) -> Result:
-    """Run a `sage-cluster` command in this process, and return its result.
+    """Run a `sage-cluster` command, in this process if possible, and return its result.
 
     ``config_path`` defaults to the lab's configuration file. Raises AssertionError if the command crashes.
     """
@@ -31,7 +44,10 @@ def run_cli_command(context: Context, command: str, config_path: Path | None = N
     config_symlink = context.get_results_directory() / "link-to-config.yaml"
     config_symlink.unlink(missing_ok=True)
     config_symlink.symlink_to((config_path or context.lab.config_path).absolute())
-    result = CliRunner(env=CLI_ENVIRON_OVERRIDES).invoke(main, ["--config", str(config_symlink), *shlex.split(command)])
+    arguments = ["--config", str(config_symlink), *shlex.split(command)]
+    runner = CliRunner(env=CLI_ENVIRON_OVERRIDES)
+    # `sage-cluster ssh` replaces its process, which would end the whole run with the status of ssh.
+    result = runner.invoke(_run_in_child, ["--", *arguments]) if "ssh" in arguments else runner.invoke(main, arguments)
     logger.info(f"sage-cluster {command}\nstatus {result.exit_code}\n{result.output}")
     if result.exception and not isinstance(result.exception, SystemExit):
         raise AssertionError(f"'{command}' raised {result.exception!r}, should print an error") from result.exception
