@@ -135,8 +135,8 @@
   subtle: true
 - name: hashed names in known_hosts are not read
   file: ssh/host_keys.py
-  find: "(line.host_field.startswith(\"|\") or set(line.host_field) & set(\"*?!\"))"
-  put: "set(line.host_field) & set(\"*?!\")"
+  find: "find_known_keys(file, name)"
+  put: "find_known_keys(file, name) if b'|1|' not in file.read_bytes() else []"
   harm: On Debian and Ubuntu, which hash them, every node is an unknown host.
   caught_by: connection / Login Uses The User's SSH Config And Agent
   subtle: true

@@ -7,18 +7,15 @@ type, because a key of another type would look like a changed key.
 from __future__ import annotations
 
 import base64
-import binascii
+import contextlib
 import errno
 import fcntl
 import hashlib
-import hmac
 import os
-import re
 import time
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum
-from functools import lru_cache
 from pathlib import Path
 
 import paramiko
@@ -29,17 +26,22 @@ from cryptography.hazmat.primitives.serialization import (
     SSHCertificate,
     SSHCertificateType,
     load_ssh_public_identity,
-    load_ssh_public_key,
 )
 
+from sage_cli.known_hosts import (
+    CERT_AUTHORITY_MARKER,
+    REVOKED_MARKER,
+    RSA_ALGORITHMS,
+    KnownKey,
+    find_known_keys,
+    matches_pattern,
+)
 from sage_cluster.config.workers import DEFAULT_SSH_PORT
 from sage_cluster.errors import HostKeyChangedError, HostKeyUnknownError
 from sage_cluster.ssh.target import format_known_hosts_name
 from sage_cluster.waiting import wait_until
 
 CERTIFICATE_SUFFIX = "-cert-v01@openssh.com"
-CERT_AUTHORITY_MARKER, REVOKED_MARKER = "@cert-authority", "@revoked"
-RSA_ALGORITHMS = ("rsa-sha2-512", "rsa-sha2-256")  # signature algorithms of ssh-rsa keys
 INVALID_HOST_CHARACTERS = set("@?*#[]|'\"\\")  # not valid in a host name, and special in the file
 LOCK_TIMEOUT_SECONDS = 5.0
 
@@ -97,33 +99,10 @@ class HostKey:
             and self.certificate.valid_after <= time.time() < self.certificate.valid_before
             and not self.certificate.critical_options
             and any(
-                _matches_pattern(host, principal.decode(errors="replace"))
+                matches_pattern(host, principal.decode(errors="replace"))
                 for principal in self.certificate.valid_principals
             )
         )
-
-
-@dataclass(frozen=True, order=True)
-class _KnownHostsLine:
-    """A line of a known_hosts file.
-
-    ``marker`` is "@cert-authority", "@revoked" or empty. ``key_text`` is everything after the host field, unparsed.
-    """
-
-    number: int
-    marker: str
-    host_field: str
-    key_text: str = field(repr=False)
-
-
-@dataclass(frozen=True)
-class _KnownKey:
-    """A parsed key from a known_hosts file, with the file name and line number where it was found."""
-
-    location: str
-    marker: str
-    type: str
-    blob: bytes
 
 
 class _KeyStatus(Enum):
@@ -248,13 +227,11 @@ class KnownHosts:
                 return _KeyStatus.OK
         return status
 
-    def _find_entries(self, name: str) -> list[_KnownKey]:
+    def _find_entries(self, name: str) -> list[KnownKey]:
         entries = []
         for file in self._files:
-            for line in _find_known_hosts_lines(file, name):
-                key = _parse_key(line.key_text)
-                if key is not None:
-                    entries.append(_KnownKey(f"{file}:{line.number}", line.marker, *key))
+            with contextlib.suppress(OSError):  # as in OpenSSH, an unreadable file is ignored
+                entries += find_known_keys(file, name)
         return entries
 
     def _save_key(self, name: str, key: HostKey) -> None:
@@ -279,7 +256,7 @@ class KnownHosts:
             ) from error
 
 
-def _classify_key(entries: Iterable[_KnownKey], key: HostKey, host: str) -> _KeyStatus:
+def _classify_key(entries: Iterable[KnownKey], key: HostKey, host: str) -> _KeyStatus:
     ca_public_key = key.get_ca_public_key()
     status = _KeyStatus.NEW
     for entry in entries:
@@ -305,102 +282,3 @@ def _acquire_file_lock(descriptor: int) -> bool:
         return True
 
     return wait_until(try_lock, LOCK_TIMEOUT_SECONDS)
-
-
-def _find_known_hosts_lines(path: Path, name: str) -> list[_KnownHostsLine]:
-    try:
-        file_stat = path.stat()
-        lines_by_name, pattern_lines = _build_known_hosts_index(
-            path, (file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns)
-        )
-    except OSError:  # as in OpenSSH, an unreadable file is ignored
-        return []
-    return sorted(
-        [*lines_by_name.get(name, ()), *(line for line in pattern_lines if _matches_host(line.host_field, name))]
-    )
-
-
-@lru_cache(maxsize=8)
-def _build_known_hosts_index(
-    path: Path, _file_version: tuple[int, ...]
-) -> tuple[dict[str, list[_KnownHostsLine]], list[_KnownHostsLine]]:
-    """Parse a known_hosts file for fast lookup.
-
-    Return a dict that maps plain host names to their lines, and a list of the lines with patterns or hashed names.
-
-    The result is cached, because parsing the file for every connection is slow with many nodes. ``_file_version`` only
-    serves as a cache key, so that a changed file is parsed again.
-    """
-    lines_by_name: dict[str, list[_KnownHostsLine]] = {}
-    pattern_lines: list[_KnownHostsLine] = []
-    for line_number, text in enumerate(path.read_bytes().decode(errors="replace").split("\n"), 1):
-        line = _parse_line(text, line_number)
-        if line and (line.host_field.startswith("|") or set(line.host_field) & set("*?!")):
-            pattern_lines.append(line)
-        elif line:
-            for name in set(line.host_field.lower().split(",")):
-                lines_by_name.setdefault(name, []).append(line)
-    return lines_by_name, pattern_lines
-
-
-def _parse_line(text: str, line_number: int) -> _KnownHostsLine | None:
-    text = text.strip(" \t\r")
-    if not text or text.startswith("#"):
-        return None
-    marker = ""
-    if text.startswith("@"):
-        marker, _, text = text.partition(" " if " " in text else "\t")
-        text = text.lstrip(" \t")
-        if marker not in (CERT_AUTHORITY_MARKER, REVOKED_MARKER) or text.startswith("@"):
-            return None
-    fields = re.split(r"[ \t]+", text, maxsplit=1)
-    return _KnownHostsLine(line_number, marker, *fields) if len(fields) == 2 else None  # noqa: PLR2004
-
-
-def _matches_host(host_field: str, name: str) -> bool:
-    """Return whether the host field of a known_hosts line matches ``name``.
-
-    The field is either a hashed name or a list of patterns. If a pattern that starts with "!" matches, the result is
-    always False.
-    """
-    if host_field.startswith("|"):
-        return _hash_host_name(name, host_field) == host_field
-    has_match = False
-    for pattern in host_field.lower().split(","):
-        if _matches_pattern(name, pattern.removeprefix("!")):
-            if pattern.startswith("!"):
-                return False
-            has_match = True
-    return has_match
-
-
-def _matches_pattern(text: str, pattern: str) -> bool:
-    regex_by_wildcard = {"*": ".*", "?": "."}
-    return (
-        re.fullmatch("".join(regex_by_wildcard.get(char) or re.escape(char) for char in pattern), text, re.DOTALL)
-        is not None
-    )
-
-
-def _hash_host_name(name: str, hashed_entry: str) -> str:
-    """Hash a host name with the salt from ``hashed_entry``. Return an empty string if the salt is malformed."""
-    try:
-        salt = base64.b64decode(hashed_entry.removeprefix("|1|").partition("|")[0], validate=True)
-    except binascii.Error:
-        return ""
-    digest = hmac.digest(salt, name.encode(), "sha1")
-    return f"|1|{base64.b64encode(salt).decode()}|{base64.b64encode(digest).decode()}"
-
-
-def _parse_key(text: str) -> tuple[str, bytes] | None:
-    """Parse a public key into its type and binary data. Return None if the key is malformed or unsupported."""
-    fields = re.split(r"[ \t]+", text)
-    if len(fields) < 2:  # noqa: PLR2004
-        return None
-    key_type = _get_base_key_type(fields[0]) if fields[0] in RSA_ALGORITHMS else fields[0]
-    try:
-        blob = base64.b64decode(fields[1], validate=True)
-        load_ssh_public_key(f"{key_type} {fields[1]}".encode())
-    except (ValueError, UnsupportedAlgorithm):
-        return None
-    return key_type, blob

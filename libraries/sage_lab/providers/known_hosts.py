@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import threading
-from functools import lru_cache
+import contextlib
 from pathlib import Path
 
 import paramiko
 
+from sage_cli.known_hosts import REVOKED_MARKER, find_known_keys
+
 _SSH_PORT = 22
-_host_key_cache_lock = threading.Lock()
 
 
 def format_known_hosts_name(address: str, port: int) -> str:
@@ -18,19 +18,15 @@ def format_known_hosts_name(address: str, port: int) -> str:
 
 
 def look_up_host_keys(path: Path, host_name: str) -> dict[str, paramiko.PKey]:
-    """Return a host's keys from a known_hosts file, keyed by key type.
+    """Return a host's keys from a known_hosts file, keyed by key type, without revoked keys and authorities.
 
     The file is cached until it changes. Raises OSError if it cannot be read.
     """
-    file_stat = path.stat()
-    # Machines are reached in parallel: without the lock, each thread would miss the cache and read the file.
-    with _host_key_cache_lock:
-        host_keys = _read_host_keys(
-            path, (file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns)
-        )
-    return dict(host_keys.lookup(host_name) or {})
-
-
-@lru_cache(maxsize=8)
-def _read_host_keys(path: Path, _cache_key: tuple[int, ...]) -> paramiko.HostKeys:
-    return paramiko.HostKeys(str(path))
+    entries = find_known_keys(path, host_name.lower())
+    revoked_blobs = {entry.blob for entry in entries if entry.marker == REVOKED_MARKER}
+    keys: dict[str, paramiko.PKey] = {}
+    for entry in entries:
+        if not entry.marker and entry.blob not in revoked_blobs:
+            with contextlib.suppress(paramiko.UnknownKeyType):
+                keys.setdefault(entry.type, paramiko.PKey.from_type_string(entry.type, entry.blob))
+    return keys

@@ -25,8 +25,8 @@ def test_silent_machines_cost_one_reading_and_a_line_each(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     readings: list[str] = []
-    load = paramiko.HostKeys.load
-    monkeypatch.setattr(paramiko.HostKeys, "load", lambda keys, name: (readings.append(name), load(keys, name)))
+    read = Path.read_bytes
+    monkeypatch.setattr(Path, "read_bytes", lambda path: readings.append(str(path)) or read(path))
     monkeypatch.setattr(logging.root, "handlers", [])  # as in a command, where Python prints what no handler takes
     known, key = tmp_path / "known_hosts", str(tmp_path / "key")
     HOST_KEY_PATH.write_private_key_file(key)
@@ -53,6 +53,25 @@ def test_a_key_that_is_added_later_is_found_also_under_a_hashed_name(tmp_path: P
     assert look_up_host_keys(known, "b") == {}
     known.write_text(f"a {KEY}\n{paramiko.HostKeys.hash_host('b')} {KEY}\n")
     assert look_up_host_keys(known, "b") == {HOST_KEY_PATH.get_name(): HOST_KEY_PATH}
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_known"),
+    [
+        (f"node* {KEY}", True),
+        (f"node?,!node1 {KEY}", False),
+        (f"NODE1   {KEY} a comment", True),
+        (f"@cert-authority * {KEY}\nnode1 {KEY}", True),
+        (f"@cert-authority * {KEY}", False),
+        (f"node1 {KEY}\n@revoked * {KEY}", False),
+        (f"node1 ssh-rsa A\nnode1 {KEY}", True),
+    ],
+    ids=["wildcard", "negated", "loose", "beside an authority", "only an authority", "revoked", "beside a cut line"],
+)
+def test_known_hosts_has_the_syntax_of_openssh(tmp_path, lines, is_known):
+    (tmp_path / "known_hosts").write_text(lines)
+    keys = look_up_host_keys(tmp_path / "known_hosts", "node1")
+    assert list(keys.values()) == ([HOST_KEY_PATH] if is_known else [])
 
 
 def test_a_slow_machine_has_longer_to_report_its_health(tmp_path, monkeypatch):
