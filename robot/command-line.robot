@@ -30,12 +30,15 @@ Read-Only Commands Print The Expected Output
     0    logs worker-1 --grep 'Starting object store' --lines 1    Starting object store
     0    logs head --log monitor.log --grep session_name --lines 1    session_name: session_
     0    wait worker-1 running --within 0
-    7    ssh worker-1 'hostname; exit 7'    worker-1
     0    config get head.host    head
     0    config check    good, 2 workers
     0    config reference    `head_port`
     0    --version    version
     0    scale --help    HOST[:PORT]    Examples
+
+The SSH Command Passes On The Remote Status And Output
+    [Tags]    core
+    Command Should Exit With    7    ssh worker-1 'hostname; exit 7'    worker-1
 
 The Info Command Shows The Configured Head Port
     [Documentation]    The output also has the address at which other machines reach the head, however they resolve its

@@ -6,6 +6,7 @@ import contextlib
 from pathlib import Path
 
 import paramiko
+from paramiko.pkey import UnknownKeyType
 
 from sage_cli.known_hosts import REVOKED_MARKER, find_known_keys
 
@@ -27,6 +28,6 @@ def look_up_host_keys(path: Path, host_name: str) -> dict[str, paramiko.PKey]:
     keys: dict[str, paramiko.PKey] = {}
     for entry in entries:
         if not entry.marker and entry.blob not in revoked_blobs:
-            with contextlib.suppress(paramiko.UnknownKeyType):
+            with contextlib.suppress(UnknownKeyType):
                 keys.setdefault(entry.type, paramiko.PKey.from_type_string(entry.type, entry.blob))
     return keys
