@@ -6,7 +6,9 @@ events:
   interrupted: The previous operation's process died while it held the lock.
   retry: Ray failed to start, and gets a second attempt.
   away, back: A rolling restart is stopping a worker, or has started it again.
-  package: A deployment packaged its project. New nodes and environments get a release from the `project` named here.
+  package: A deployment packaged its project. An upgrade builds the `project` named here again.
+  prepared: A node got its environment or its release before a start.
+  warning: An operation replaced or gave up deployed code, or could not supply it.
   environment rolled back: An [upgrade](environments.md#upgrade-and-roll-back) failed and is being undone.
   former head stopped: The old head was stopped after `head move`.
   remote command: A call of `execute_remote_command` failed.

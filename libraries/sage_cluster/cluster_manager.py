@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import subprocess
 from collections.abc import Callable, Sequence
-from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
@@ -13,11 +12,11 @@ from sage_cli.deprecation import accept_deprecated_arguments, accept_deprecated_
 from sage_cluster import compat
 from sage_cluster.cluster_report import ClusterReport
 from sage_cluster.config.definition import AUTH_TOKEN_KEY, WORKER_ENTRY_SECTION, SettingKey
-from sage_cluster.config.schema import parse_worker, parse_workers
+from sage_cluster.config.schema import parse_worker
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, REPAIRS_PAUSED_KEY, SUPERVISOR_CONFIG_DIGEST_KEY
-from sage_cluster.coordination.witnesses import get_witnesses
+from sage_cluster.environment_rollout import EnvironmentRollout
 from sage_cluster.errors import ConfigError, NodeError, SageError, SshError
 from sage_cluster.head_manager import HeadManager
 from sage_cluster.head_move import HeadMove
@@ -30,7 +29,7 @@ from sage_cluster.operations.operations import OperationFunction, run_and_collec
 from sage_cluster.options import validate_operation_options
 from sage_cluster.progress import ProgressCallback, log_progress
 from sage_cluster.state.holder import current_timestamp
-from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
+from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_remove
 from sage_cluster.steps.former_heads import FormerHeadTracker
 from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.start import HeadAndWorkersStarter
@@ -40,8 +39,6 @@ from sage_cluster.worker_manager import WorkerManager
 
 if TYPE_CHECKING:
     from sage_cluster.deployment_manager import DeploymentManager
-    from sage_cluster.environment.deployed_code import DeployedCode
-    from sage_cluster.environment_rollout import EnvironmentRollout
     from sage_cluster.supervision.service import HeadService
 
 
@@ -69,7 +66,6 @@ class ClusterManager:
         self.supervision = SupervisorProcess(self.config.path)
         self.head = HeadManager(context=self._context)
         self.workers = WorkerManager(context=self._context)
-        self._planner = DryRunPlanner(self._context)
         self._coordinator = self._context.coordinator
 
     @cached_property
@@ -89,7 +85,7 @@ class ClusterManager:
         validate_operation_options(wait=wait, dry_run=dry_run)
         pack_declared_workloads(self._shared_config)  # report an invalid Serve config before anything starts
         if dry_run:
-            return self._dry_run("start cluster", lambda: self._plan_start(self._planner.plan_start))
+            return self._dry_run("start cluster", lambda: self._make_planner().plan_start())
         return self._run_operation(_make_cluster_operation("start"), wait, self._start)
 
     @accept_deprecated_positional("force", "wait")
@@ -101,7 +97,7 @@ class ClusterManager:
         """
         validate_operation_options(force=force, wait=wait, dry_run=dry_run)
         if dry_run:
-            return self._dry_run("stop cluster", self._planner.plan_stop)
+            return self._dry_run("stop cluster", DryRunPlanner(self._context).plan_stop)
         current_operation = self.operations.current()
         if (
             current_operation is not None and get_operation_kind(current_operation) is Kind.REPAIR
@@ -130,9 +126,12 @@ class ClusterManager:
                 "restart_cluster: auth restarts the head and changes the file; leave out rolling and dry_run"
             )
         pack_declared_workloads(self._shared_config)
+        if dry_run and rolling:
+            return self._dry_run("restart cluster", DryRunPlanner(self._context).plan_rolling_restart)
         if dry_run:
-            make_plan = partial(self._plan_start, partial(self._planner.plan_start, restart=True), is_restart=True)
-            return self._dry_run("restart cluster", self._planner.plan_rolling_restart if rolling else make_plan)
+            return self._dry_run(
+                "restart cluster", lambda: self._make_planner(is_restart=True).plan_start(restart=True)
+            )
         if rolling:
             operation = Operation(
                 Kind.NODES, "restart workers", ("restart", *format_flags(rolling=True, no_check=not check))
@@ -144,17 +143,12 @@ class ClusterManager:
 
         def restart() -> list[OperationResult]:
             self._shared_config.check_no_conflicts()
-            if environment_rollout := self._make_environment_rollout(is_restart=True, check=check):
-                environment_rollout.install_and_deploy()
+            environment_rollout = EnvironmentRollout(self._context, is_restart=True, check=check)
+            environment_rollout.stage()
             self._shared_config.mark_edited([AUTH_TOKEN_KEY] if auth else [])
             did_enable_auth = auth and self.config.require_token()
             try:
-                with (
-                    self._shared_config.use_environment(environment_rollout.target_environment)
-                    if environment_rollout
-                    else nullcontext()
-                ):
-                    self.head.check_restart(nodes=check)
+                environment_rollout.check_restart()
             except NodeError:
                 if did_enable_auth:
                     self.config.unset("cluster.auth_token_path")
@@ -190,7 +184,7 @@ class ClusterManager:
 
         def make_plan() -> Sequence[NodeResult]:
             with self._shared_config.assume_edited(get_keys_where_file_wins()):
-                return self._plan_start(self._planner.plan_reconcile)
+                return self._make_planner().plan_reconcile()
 
         if dry_run:
             return self._dry_run("reconcile cluster", make_plan)
@@ -246,10 +240,8 @@ class ClusterManager:
             head_move = HeadMove(self._context, new_head_target)
             if new_head_target.host == self._shared_config.load().head.host:
                 self._coordinator.check_head_not_moved()
-                return self._start(may_upgrade_environment=False)
+                return self._start(is_move=True)
             if is_new_move := not head_move.is_recorded_in_shared_state:
-                if not (preparation := self._prepare_new_head(head_move.new_head, check=check)).success:
-                    return [preparation]
                 head_move.record_in_shared_state(check=check)
             stop_results = []
             if is_new_move or head_move.is_state_transfer_pending():
@@ -257,7 +249,7 @@ class ClusterManager:
                 head_move.stop_old_cluster()
             if not head_move.transfer_state_to_new_head():
                 return [*stop_results, self._start_supervisor()]
-            head_result, *other_results = self._start(may_upgrade_environment=False)
+            head_result, *other_results = self._start(is_move=True)
             return [*stop_results, _with_warnings(head_result, head_move.warnings), *other_results]
 
         cli_arguments = ("head", "move", address, *format_flags(no_check=not check))
@@ -335,18 +327,18 @@ class ClusterManager:
         ``action`` is "add" or "remove". Any other action raises ValueError. ``address`` is "host:port", or a
         comma-separated list of such addresses. The workers are handled in parallel, and each has its own result.
 
-        The cluster's project is deployed to a new worker before it starts. A worker is drained before it is removed.
+        A new worker gets the cluster's running release before it starts. A worker is drained before it is removed.
         The configuration is updated only after the worker has joined or left.
         """
         handler_by_action: dict[str, Callable[[str], OperationResult]] = {
-            "add": self._add_workers,
+            "add": self.workers.add_worker,
             "remove": self.workers.remove_worker,
         }
         if action not in handler_by_action:
             raise ValueError(f"scale_cluster: action was {action!r}, should be 'add' or 'remove'")
         validate_operation_options(wait=wait, dry_run=dry_run)
         if dry_run:
-            make_plan = {"add": self._plan_adding_workers, "remove": self.workers.plan_to_remove}[action]
+            make_plan = {"add": self.workers.plan_to_add, "remove": self.workers.plan_to_remove}[action]
             return self._dry_run(f"{action} workers", lambda: make_plan(address))
         if action == "remove" and self._is_unstopped_former_head(address):
             return self._run_operation(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
@@ -414,100 +406,8 @@ class ClusterManager:
         self._shared_config.load()  # report an invalid configuration before waiting for the lock
         return self.operations.run(operation, operation_body, wait=wait)
 
-    def _add_workers(self, address: str) -> OperationResult:
-        try:
-            code = self._find_code_for(resolve_nodes_to_add(self._shared_config, address), "no worker was added")
-        except NodeError as error:
-            return OperationResult("add workers", error=str(error))
-        if not code.is_deployable or code.is_source_missing:  # in the second case, the workers have the code
-            return self._add_workers_without_deploy(address)
-        workers = parse_workers(address)
-
-        def deploy_and_add() -> list[NodeResult | OperationResult]:
-            deploy_result = self.deployment.deploy_to(workers, project=code.project)
-            deployed_addresses = [
-                worker_address
-                for worker_address, node_result in zip(address.split(","), deploy_result.nodes, strict=False)
-                if node_result.success
-            ]
-            if deploy_result.error or not deployed_addresses:
-                return [deploy_result]
-            return [*deploy_result.failed, self.workers.add_worker(",".join(deployed_addresses))]
-
-        return run_and_collect_results("add workers", deploy_and_add)
-
-    def _find_code_for(self, new_nodes: Sequence[RayNode], consequence: str) -> DeployedCode:
-        """Return the code that new nodes need. Raises NodeError if one lacks it and it cannot be built here."""
-        from sage_cluster.environment.deployed_code import DeployedCode  # noqa: PLC0415 - loads deployment code
-        from sage_cluster.environment.node import NodeEnvironment  # noqa: PLC0415
-
-        config, responding_names = self._shared_config.load(), self._coordinator.responding_witness_names
-        members = [node for node in get_witnesses(config) if node.name in responding_names]
-        code = DeployedCode.query(self._context, members, config.environment_name)
-        for node in new_nodes:
-            with suppress(SshError):  # the next step reports it in the node's own result
-                code.check_can_reach(
-                    NodeEnvironment(self._context, node, config.environment_name), node.name, consequence
-                )
-        return code
-
-    def _prepare_new_head(self, new_head: RayNode, *, check: bool) -> OperationResult:
-        """Give the future head the cluster's Python, Ray and code. Without ``check``, missing code is accepted."""
-        from sage_cluster.environment.node import NodeEnvironment  # noqa: PLC0415 - loads deployment code
-
-        if install_failures := self._install_managed_environment([new_head]):
-            return OperationResult("install", install_failures)
-        code = self._find_code_for([new_head] * check, "the head was not moved, and --no-check would go on without it")
-        if not (code.release and code.is_deployable) or code.is_source_missing:
-            return OperationResult("install")
-        environment = NodeEnvironment(self._context, new_head, self._shared_config.load().environment_name)
-        if environment.query_release() == code.release:
-            return OperationResult("install")
-        # The public `deploy_to` would use a worker's settings.
-        result = self.deployment._deploy(lambda: [new_head], code.project, dry_run=False, wait=0.0)
-        return result if check else OperationResult("install")
-
-    def _add_workers_without_deploy(self, address: str) -> OperationResult:
-        install_failure_by_node = {
-            result.name: result
-            for result in self._install_managed_environment(resolve_nodes_to_add(self._shared_config, address))
-        }
-        result = self.workers.add_worker(address)
-        return replace(result, nodes=tuple(install_failure_by_node.get(node.name, node) for node in result.nodes))
-
-    def _make_environment_rollout(self, *, is_restart: bool = False, check: bool = True) -> EnvironmentRollout | None:
-        """Create an `EnvironmentRollout`, which installs Python and Ray on the nodes.
-
-        Return None if the cluster uses the nodes' existing Python and Ray.
-        """
-        if not self._shared_config.load().uses_managed_environment:
-            return None
-        from sage_cluster.environment_rollout import EnvironmentRollout  # noqa: PLC0415 - loads deployment code
-
-        return EnvironmentRollout(self._context, is_restart=is_restart, check=check)
-
-    def _install_managed_environment(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
-        """Install the cluster's Python and Ray versions on new nodes, and return a result for each failure.
-
-        Does nothing if the nodes provide their own Python and Ray.
-        """
-        environment_rollout = self._make_environment_rollout()
-        return tuple(environment_rollout.installer.install_current_environment(nodes)) if environment_rollout else ()
-
-    def _plan_start(
-        self,
-        make_plan: Callable[[], Sequence[NodeResult]],
-        added_nodes: Sequence[RayNode] = (),
-        *,
-        is_restart: bool = False,
-    ) -> Sequence[NodeResult]:
-        environment_rollout = self._make_environment_rollout(is_restart=is_restart)
-        return environment_rollout.plan(make_plan, added_nodes) if environment_rollout else make_plan()
-
-    def _plan_adding_workers(self, address: str) -> Sequence[NodeResult]:
-        return self._plan_start(
-            partial(self.workers.plan_to_add, address), resolve_nodes_to_add(self._shared_config, address)
-        )
+    def _make_planner(self, *, is_restart: bool = False) -> DryRunPlanner:
+        return EnvironmentRollout(self._context, is_restart=is_restart).make_planner()
 
     def _add_version_warnings(self, result: OperationResult) -> OperationResult:
         return (
@@ -582,13 +482,13 @@ class ClusterManager:
         prepared_rollout: EnvironmentRollout | None = None,
         *,
         is_reconcile: bool = False,
-        may_upgrade_environment: bool = True,
+        is_move: bool = False,
     ) -> list[OperationResult]:
-        start_nodes = partial(self._start_nodes_jobs_and_apps, is_reconcile=is_reconcile)
-        if not (environment_rollout := prepared_rollout or self._make_environment_rollout()):
-            return start_nodes()
-        if not prepared_rollout:
-            environment_rollout.install_and_deploy(may_change_versions=may_upgrade_environment)
+        request = StartRequest(keeps_release=is_move)
+        start_nodes = partial(self._start_nodes_jobs_and_apps, request=request, is_reconcile=is_reconcile)
+        environment_rollout = prepared_rollout or EnvironmentRollout(self._context)
+        if not (prepared_rollout or is_move):
+            environment_rollout.stage()
         return environment_rollout.start(start_nodes, self._stop_for_restart)
 
     def _stop_for_restart(self) -> list[OperationResult]:
@@ -597,7 +497,7 @@ class ClusterManager:
         self._context.membership.mark_wanted(desired_node_names)  # the supervisor repairs nodes that fail to restart
         return stop_results
 
-    def _start_nodes_jobs_and_apps(self, *, is_reconcile: bool) -> list[OperationResult]:
+    def _start_nodes_jobs_and_apps(self, *, request: StartRequest, is_reconcile: bool) -> list[OperationResult]:
         self.supervision.end_outdated()  # an older supervisor may not understand the state that this start writes
         supervisor_processes: list[subprocess.Popen[bytes] | None] = []
 
@@ -606,7 +506,7 @@ class ClusterManager:
             if self._needs_supervisor():
                 supervisor_processes.append(self.supervision.begin())
 
-        starter = HeadAndWorkersStarter(self._context, set(self.workers.list_workers()), StartRequest())
+        starter = HeadAndWorkersStarter(self._context, set(self.workers.list_workers()), request)
         head_outcome, workers_result = starter.run(before_starting_workers=launch_supervisor)
         error = "the workers were not started, because the head did not start"
         results = [

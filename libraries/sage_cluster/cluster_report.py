@@ -33,6 +33,8 @@ from sage_cluster.nodes.status import build_all_node_statuses, select_unknown_no
 from sage_cluster.on_node.intent import CLUSTER_STOP_KEY, merge_entries
 from sage_cluster.on_node.protocol import LeaseState
 from sage_cluster.operation import Kind, get_operation_kind
+from sage_cluster.provisioning.differences import group_differences, is_restart_pending
+from sage_cluster.provisioning.releases import ReleaseTracker
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.state.holder import describe_lock_holder, is_local_holder, is_running_older_version
 from sage_cluster.steps.survey import probe_cluster
@@ -59,6 +61,8 @@ class ClusterReport:
         self._desired_state = Intent(
             merge_entries(context.coordinator.intent.entries, merge_record_entries(self._shared_state_records))
         )
+        self._inventories = {node.name: probe["code"] for node, probe in self._successful_probes if "code" in probe}
+        self._releases = ReleaseTracker(context, self._config, dry_run=True).with_adopted(self._inventories)
         self._controller_id = get_controller_id(context.config.path)
         self._supervisor_lease = self._find_lease(SUPERVISOR_LEASE_NAME)
 
@@ -80,6 +84,11 @@ class ClusterReport:
             if pause_timestamp
             else "",
             work=self._get_job_and_app_statuses(),
+            running_release=self._releases.running.default.name,
+            deployed_release=self._releases.deployed.default.name,
+            restart_pending=any(
+                is_restart_pending(self._releases, name, each["running"]) for name, each in self._inventories.items()
+            ),
             elapsed=time.monotonic() - self._start_time,
         )
 
@@ -188,6 +197,8 @@ class ClusterReport:
         yield from self._iter_desired_state_warnings(stopped_node_names)
         yield from self._context.config.get_warnings()
         yield from self._iter_config_drift_warnings()
+        for difference, names in group_differences(self._releases, self._inventories).items():
+            yield f"{_format_truncated_list(names)}: {difference}"
 
     def _iter_interruption_warnings(self) -> Iterator[str]:
         unfinished_operations = list_unfinished_operations(self._desired_state)

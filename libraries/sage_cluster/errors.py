@@ -97,6 +97,10 @@ class RayStartError(NodeError):
     """`ray start` failed on a node. The node was cleaned up, so the start can be retried."""
 
 
+class RefusedError(NodeError):
+    """An operation failed its initial checks and changed nothing, so interrupted operations stay unfinished."""
+
+
 class ClusterBusyError(SageError):
     """Another operation is running on this cluster."""
 

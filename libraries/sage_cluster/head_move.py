@@ -25,6 +25,7 @@ from sage_cluster.errors import NodeError, SshError
 from sage_cluster.nodes.spec import RayNode, copy_node_for_new_cluster, get_head_node, get_worker_nodes
 from sage_cluster.on_node.intent import FINISHED_JOB_KEY_PREFIX
 from sage_cluster.operation import Kind
+from sage_cluster.provisioning.prepare import Preparation, StartKind
 from sage_cluster.steps.restart_check import prepare_restart
 from sage_cluster.steps.worker_steps import WorkerSteps
 
@@ -88,7 +89,11 @@ class HeadMove:
         """
         self._coordinator.check_head_not_moved()
         workers = [node for node in get_worker_nodes(self._config) if node.name != self._target.host]
-        prepare_restart(self._context, get_head_node(self._new_config), workers, "the head was not moved", check=check)
+        if not check:
+            Preparation(self._context).prepare_or_exempt(self.new_head)
+        prepare_restart(
+            self._context, self.new_head, workers, "the head was not moved", check=check, kind=StartKind.RESUME
+        )
         has_responding_witness = bool(self._coordinator.responding_witness_names)
         if (
             not self._coordinator.record_intent({NEW_HEAD_HOST_KEY: self._target.host}, send_immediately=True)

@@ -33,6 +33,8 @@ class NodeStatus:
     ``resources`` holds the node's Ray resources, such as "CPU", "GPU" and "memory" (in bytes). It is empty if the node
     is not registered with Ray. ``warnings`` describes conditions that may soon make the node fail; each warning
     includes the node's name.
+
+    ``release`` names the package that the node's Ray runs, and ``deployed_release`` the one that is deployed there.
     """
 
     name: str
@@ -52,6 +54,8 @@ class NodeStatus:
     free_bytes: int | None = None
     problem: str = ""
     warnings: tuple[str, ...] = ()
+    release: str = ""
+    deployed_release: str = ""
 
 
 class SupervisorView(TypedDict):
@@ -141,6 +145,9 @@ class ClusterStatus:
 
     ``warnings`` lists cluster-wide issues, such as an interrupted operation or a missing supervisor. ``problem`` is the
     error message if Ray could not be queried.
+
+    ``running_release`` is the release that new and repaired nodes get, and ``deployed_release`` the one that a restart
+    applies. ``restart_pending`` says whether that would change the code of a running node.
     """
 
     head: NodeStatus
@@ -154,6 +161,9 @@ class ClusterStatus:
     supervised_by: SupervisedBy | None = None
     paused: str = ""
     work: tuple[WorkStatus, ...] = ()
+    running_release: str = ""
+    deployed_release: str = ""
+    restart_pending: bool = False
 
     @property
     def head_running(self) -> bool:

@@ -16,10 +16,12 @@ from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes, ge
 from sage_cluster.nodes.status import build_all_node_statuses
 from sage_cluster.operation import Kind, Operation, format_flags
 from sage_cluster.options import validate_operation_options
+from sage_cluster.parallel import run_on_nodes
+from sage_cluster.provisioning.prepare import Preparation, StartKind
+from sage_cluster.provisioning.releases import ReleaseTracker
 from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.target import Target
 from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
-from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.rolling_restart import RESTART_NOT_BEGUN_PHASE, RollingRestart
 from sage_cluster.steps.survey import probe_cluster
@@ -87,11 +89,13 @@ class WorkerManager:
         A rolling restart with ``check=False`` skips the workers that are down, unless they are listed in ``names``.
         """
         validate_operation_options(names=names, wait=wait, rolling=rolling, check=check)
-        planner = DryRunPlanner(self._context)
+
+        def make_planner() -> DryRunPlanner:
+            return DryRunPlanner(self._context, Preparation(self._context))
 
         def run_rolling_restart(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
             self._config.check_no_conflicts()
-            dry_run_results = planner.plan_rolling_restart(nodes) if check else ()
+            dry_run_results = make_planner().plan_rolling_restart(nodes) if check else ()
             if not all(result.success for result in dry_run_results):
                 return dry_run_results
             names_expected_to_run = self._membership.read_wanted_nodes() | {node.name for node in nodes}
@@ -105,7 +109,9 @@ class WorkerManager:
         def run_parallel_restart(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
             self._config.check_no_conflicts()
             results = (
-                {result.name: result for result in planner.plan_worker_start(nodes, restart=True)} if check else {}
+                {result.name: result for result in make_planner().plan_worker_start(nodes, restart=True)}
+                if check
+                else {}
             )
 
             def get_nodes_without_failure() -> list[RayNode]:
@@ -114,7 +120,8 @@ class WorkerManager:
             # The workers stay wanted, so the supervisor brings back any that are cut off now.
             results |= {result.name: result for result in self._worker_steps.stop(get_nodes_without_failure(), False)}
             results |= {
-                result.name: result for result in self._start_and_mark_wanted(get_nodes_without_failure(), False)
+                result.name: result
+                for result in self._start_and_mark_wanted(get_nodes_without_failure(), False, StartKind.RESTART)
             }
             return tuple(results.values())
 
@@ -152,7 +159,7 @@ class WorkerManager:
                 if node.name not in existing_worker_names
             )
             nodes = resolve_nodes_to_add(self._config, address)  # their names may have been taken during the wait
-            results = self._worker_steps.start(nodes)
+            results = self._worker_steps.start_new(nodes)
             newly_started_names = {result.name for result in results if result.details.get("already_running") is False}
             try:
                 for worker, node, result in zip(new_workers, nodes, results, strict=True):
@@ -200,6 +207,8 @@ class WorkerManager:
                     self._config.file.remove_worker_ssh_host(node.target.host, node.target.port, name=node.name)
                 elif node.name in previously_supervised_names:
                     self._membership.mark_wanted([node.name])
+            removed_names = [result.name for result in results if result.success]
+            ReleaseTracker(self._context, self._config.load()).update(lambda record: record.forget(removed_names))
             return results
 
         return self._run_operation(operation, drain_and_remove_workers, wait=wait)
@@ -313,12 +322,14 @@ class WorkerManager:
         )
         return self._run_operation(operation, lambda: apply_to_workers(self._select_workers(names)), wait=wait_seconds)
 
-    def _start_and_mark_wanted(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
+    def _start_and_mark_wanted(
+        self, nodes: Sequence[RayNode], fence: bool, kind: StartKind = StartKind.START
+    ) -> tuple[NodeResult, ...]:
         """Start the workers, and mark them as nodes that the supervisor should keep running.
 
         Workers that fail to start are marked too, because they may be only temporarily unreachable.
         """
-        results = self._worker_steps.start(nodes, fence=fence)
+        results = self._worker_steps.start(nodes, kind=kind, fence=fence)
         self._membership.mark_wanted(node.name for node in nodes)
         return results
 

@@ -1,6 +1,6 @@
 # Queries to nodes, and how their answers are combined.
 - name: one node's error is the last word
-  file: steps/parallel.py
+  file: parallel.py
   find: "            return NodeResult(node.name, False, running_phase, time.monotonic() - start_time, str(reported_error))"
   put: "            raise"
   harm: The result does not say what became of the other nodes.
@@ -79,7 +79,7 @@
   caught_by: field / Cluster Starts Despite Noisy Or Slow Shell Login Scripts
   subtle: true
 - name: cluster.start_concurrency is ignored
-  file: steps/parallel.py
+  file: parallel.py
   find: "max_parallel or context.config.load().ssh.max_connections"
   put: "context.config.load().ssh.max_connections"
   harm: On a busy machine or a slow file server all workers start at once, and some give up, as before the key was set.
@@ -99,7 +99,7 @@
   caught_by: command-line / The Reconcile Command Drains A Node That Is Not In The Configuration
   subtle: true
 - name: a start that Ray gave up is not tried again
-  file: steps/parallel.py
+  file: parallel.py
   find: "        if deadline.has_expired():\n"
   put: "        if not deadline.has_expired():\n"
   harm: On a busy machine a start fails now and then, and each time somebody has to type it again.

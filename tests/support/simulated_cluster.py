@@ -11,10 +11,11 @@ from contextlib import contextmanager, nullcontext
 from types import SimpleNamespace
 from uuid import uuid4
 
+from sage_cluster.environment.node import NodeEnvironment
+
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.coordination import witnesses
 from sage_cluster.deployment.session import NodeDeployer
-from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.errors import ConnectTimeoutError, NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import parse_answer

@@ -98,6 +98,9 @@ def print_plan(result: OperationResult) -> None:
 def print_status(status: ClusterStatus) -> None:
     """Print the cluster's status: its nodes, configured jobs and applications, incidents, warnings and problems."""
     print_nodes(status.nodes, status.supervisor)
+    if status.deployed_release:
+        deployed = f", deployed: {status.deployed_release}" * (status.deployed_release != status.running_release)
+        click.echo(f"release: {status.running_release or 'none'}{deployed}")
     if supervisor := status.supervised_by:
         supervisor_kind = "service" if supervisor.is_service else "process"
         click.echo(

@@ -38,7 +38,7 @@ from sage_cluster.coordination.unfinished import (
 from sage_cluster.coordination.witnesses import WitnessClient, find_latest_lease, get_witnesses, merge_record_entries
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.spec import RayNode, copy_node_for_new_cluster
+from sage_cluster.nodes.spec import RayNode, copy_node_for_new_cluster, get_head_node
 from sage_cluster.on_node.intent import INTENT_STOPPED, NODE_KEY_PREFIX, merge_entries, pack_entries
 from sage_cluster.on_node.protocol import LeaseHolder, SharedStateRecord
 from sage_cluster.operation import Kind, Operation, get_operation_kind
@@ -73,8 +73,6 @@ class Coordinator:
         self.config = SharedConfig(config)
         self.is_resuming_operation = False
         """Whether the running operation repeats one that was interrupted."""
-        self.is_operation_refused = False
-        """Whether the running operation failed its initial checks. If so, interrupted operations stay unfinished."""
         self._report = report
         self._intent_cache = IntentCache(config.path)
         self._lease: Lease | None = None
@@ -116,7 +114,7 @@ class Coordinator:
 
         Raises ClusterBusyError if the lease cannot be acquired within ``wait`` seconds.
         """
-        initial_lease, initial_unfinished_json, self.is_operation_refused = None, "", False
+        initial_lease, initial_unfinished_json = None, ""
         try:
             self._begin_operation(operation, wait)
             initial_lease, initial_unfinished_json = self._lease, self.intent.value(UNFINISHED_OPERATIONS_KEY)
@@ -128,18 +126,14 @@ class Coordinator:
                 self.config.adopted_edits = edit_proposal.get_edits_by_other_operators(int(self.operation_id or 0))
             self.publish_running_operation()
             yield
-            if operation.applies_config_edits and not self.is_operation_refused:
+            if operation.applies_config_edits:
                 with suppress(ConfigError):  # the result stands even if the file has since become invalid
                     self.update_shared_config(edit_proposal.build_update_to_clear_edits())
                     if not (comparison := self.config.compare()).has_initial_settings_record:
                         self.update_shared_config(
                             {UNAPPLIED_INITIAL_SETTINGS_KEY: list(comparison.get_unrecorded_edits())}
                         )
-            self._save_unfinished_operations_on_release(
-                initial_unfinished_json
-                if self.is_operation_refused
-                else encode_unfinished_operations_without(self.intent, operation)
-            )
+            self._save_unfinished_operations_on_release(encode_unfinished_operations_without(self.intent, operation))
         except SageError:  # the operation was refused, not interrupted
             if self._lease is initial_lease:
                 self._save_unfinished_operations_on_release(initial_unfinished_json)
@@ -252,6 +246,19 @@ class Coordinator:
             self.config.add_values_to_cache(
                 values, (self._lease.clock, next(self._sequence_counter)), get_user_at_host()
             )
+
+    def record_fact(self, key: str, value: str) -> None:
+        """Store a value that is no setting beside the shared configuration. A repair may do this too."""
+        if (lease := self._lease) and not self._lease_loss_reason:
+            entry = (lease.clock, next(self._sequence_counter), value, get_user_at_host())
+            self.config.cache.add(lease.config.head.host, {key: entry})
+
+    def get_witness_records(self, config: Config) -> dict[str, SharedStateRecord]:
+        """Return the witnesses' answers to the last lease request, or ask them if that was about other directories."""
+        witnesses = get_witnesses(config)
+        if (lease := self._lease) and get_head_node(lease.config).spec["sage_home"] == witnesses[0].spec["sage_home"]:
+            return lease.records_by_witness
+        return self.read_witness_records(config, witnesses)
 
     def publish_shared_config(self) -> None:
         """Send the shared configuration immediately to the nodes that store it.

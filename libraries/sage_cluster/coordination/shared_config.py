@@ -98,10 +98,6 @@ class SharedConfig:
         self.path = config_manager.path
         self.cache = SharedConfigCache(config_manager.path)
         self.adopted_edits: dict[SettingKey, Any] = {}
-        self.candidate_environment: str | None = None
-        """The name of an environment that this process is testing before the cluster switches to it."""
-        self.resolved_images: dict[str, ImageLock] = {}
-        """The image locks that this process has made, by environment. A dry run records none on the cluster."""
         self._keys_assumed_edited: frozenset[SettingKey] = frozenset()
         self._cached_comparison: tuple[object, ConfigComparison] | None = None
 
@@ -138,7 +134,6 @@ class SharedConfig:
             self.cache.get_revision(),
             self._keys_assumed_edited,
             self.adopted_edits,
-            self.candidate_environment,
         )
         if (cache_entry := self._cached_comparison) is None or cache_entry[0] != cache_key:
             cache_entry = self._cached_comparison = (
@@ -171,14 +166,18 @@ class SharedConfig:
         lock = self._find_image_lock(self.compare(), name)
         return lock.describe() if lock else environment.describe_environment(name)
 
-    def load_for_environment(self, name: str) -> Config:
-        """Return the effective configuration as it is in the named environment."""
-        return self._with_environment(self.compare(), name)
+    def load_for_environment(self, name: str, images: ImageLock | None = None) -> Config:
+        """Return the effective configuration as it is in the named environment, whose ``images`` may be unrecorded."""
+        comparison = self.compare()
+        is_selected = name == comparison.config.environment_name
+        return comparison.config if is_selected else self._with_environment(comparison, name, images)
 
-    def _with_environment(self, comparison: ConfigComparison, name: str) -> Config:
+    def _with_environment(self, comparison: ConfigComparison, name: str, images: ImageLock | None = None) -> Config:
         current = comparison.environment_selection.current if comparison.environment_selection else ""
         is_trial = name != current and any(each.startswith(IMAGE_ENVIRONMENT_PREFIX) for each in (name, current))
-        return comparison.config.with_environment_name(name, self._find_image_lock(comparison, name), is_trial=is_trial)
+        return comparison.config.with_environment_name(
+            name, images or self._find_image_lock(comparison, name), is_trial=is_trial
+        )
 
     def _find_image_lock(self, comparison: ConfigComparison, name: str) -> ImageLock | None:
         if not name.startswith(IMAGE_ENVIRONMENT_PREFIX):
@@ -187,7 +186,7 @@ class SharedConfig:
             (environment.ENVIRONMENT_SECTION, name, environment.IMAGE_LOCK_NAME)
         )
         try:
-            return self.resolved_images.get(name) or ImageLock.model_validate(record)
+            return ImageLock.model_validate(record)
         except ValidationError:  # a damaged record must not prevent a stop
             return comparison.config.requested_images
 
@@ -257,15 +256,6 @@ class SharedConfig:
         finally:
             self._keys_assumed_edited = frozenset()
 
-    @contextmanager
-    def use_environment(self, name: str) -> Iterator[None]:
-        """Use the named Python environment during the block, without recording that choice on the cluster."""
-        self.candidate_environment = name
-        try:
-            yield
-        finally:
-            self.candidate_environment = None
-
     def add_values_to_cache(self, values: Mapping[SettingKey, Any], version: tuple[int, int], author: str) -> None:
         """Add values to the local cache of the shared configuration. A value of None removes its key."""
         comparison, entries = self.compare(), {}
@@ -305,9 +295,7 @@ class SharedConfig:
         if recorded_selection := comparison.environment_records.get(environment.ENVIRONMENT_SELECTION_KEY):
             with suppress(ValidationError):
                 comparison.environment_selection = environment.EnvironmentSelection.model_validate(recorded_selection)
-        if self.candidate_environment is not None:
-            comparison.config = self._with_environment(comparison, self.candidate_environment)
-        elif comparison.environment_selection:
+        if comparison.environment_selection:
             comparison.config = self._with_environment(comparison, comparison.environment_selection.current)
         return comparison
 

@@ -21,6 +21,7 @@ from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.deploy.startup import STARTUP_PATH
 from sage_cluster.on_node.protocol import Manifest
 
+NODE_CONFIG_FILE_NAME = "config.yaml"
 CONFIG_FILE_HEADER = (
     "# Written by a deployment of sage-cluster: the next one replaces it. Change the controller's file instead.\n"
 )
@@ -108,9 +109,9 @@ def make_package(
     unshared = {_get_top_level(file.path) for file in project.members} | {STARTUP_PATH, "site/__pycache__"}
     links = sorted(path for path in files_by_top_level if path.startswith("site/") and path not in unshared)
     shared_files = tuple(file for path in links for file in files_by_top_level.pop(path).values())
-    shared = SharedFiles(_compute_digest("", shared_files), tuple(links), shared_files) if links else SharedFiles()
+    shared = SharedFiles(compute_digest("", shared_files), tuple(links), shared_files) if links else SharedFiles()
     files = sorted((file for group in files_by_top_level.values() for file in group.values()), key=attrgetter("path"))
-    name = f"{project.name}-{project.version}-{_compute_digest(shared.digest, files)[:8]}"
+    name = f"{project.name}-{project.version}-{compute_digest(shared.digest, files)[:8]}"
     return Package(name, (*shared_files, *files), project.imports, project.entry_points, scripts, omitted_paths, shared)
 
 
@@ -119,7 +120,7 @@ def _get_top_level(path: str) -> str:
     return path if end < 0 else path[:end]
 
 
-def _compute_digest(prefix: str, files: Iterable[PackageFile]) -> str:
+def compute_digest(prefix: str, files: Iterable[PackageFile]) -> str:
     lines = [f"{file.path}\0{file.digest}\0{file.executable}\n" for file in files]
     return hashlib.sha256("".join([prefix, *lines]).encode()).hexdigest()
 

@@ -5,19 +5,22 @@ A deployment queries the node, sends the missing files and activates the new rel
 
 from __future__ import annotations
 
+import binascii
 import hashlib
 import json
-from collections.abc import Callable, Mapping, Sequence
+import zlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from typing import Generic, Self, TypeVar
 
 from sage_cluster.deployment.package import Package
 from sage_cluster.deployment.wheel import TRANSFER_CHUNK_BYTES, PackageFile
-from sage_cluster.errors import CommandTimeoutError, ConnectionLostError
+from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
 from sage_cluster.nodes.answers import find_answer, new_nonce, parse_answer, parse_answer_as_type
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.deploy.deploy import deploy, rollback
+from sage_cluster.on_node.deploy.export import EXPORT_CHUNK_BYTES
 from sage_cluster.on_node.protocol import (
     ControllerDeployMessage,
     DeployMessage,
@@ -36,6 +39,7 @@ PROGRESS_INTERVAL_SECONDS = 1.0
 HEARTBEAT_TIMEOUT_SECONDS = 12.0  # a healthy node sends a heartbeat every two seconds
 MESSAGE_POLL_SECONDS = 0.5
 FINAL_OUTPUT_TIMEOUT_SECONDS = 2.0
+MAX_QUEUED_CHUNKS = 4096  # more than one read can return
 SEND_BUFFER_BYTES = 1 << 16
 """The number of bytes to buffer before sending. Sending each message in its own SSH packet was much slower."""
 RequestT = TypeVar("RequestT", bound=Mapping[str, object])
@@ -88,6 +92,7 @@ class NodeDeployer:
         timeout: float,
         report: Callable[[str], None],
         dry_run: bool = False,
+        switch: bool = True,
     ) -> Mapping[str, object]:
         """Send a package's missing files to a node, then install, test and activate the release.
 
@@ -95,7 +100,8 @@ class NodeDeployer:
         MAX_REPORTED_SENT_PATHS of the sent paths. ``files_sent``, ``files_skipped`` and ``bytes_sent`` are counts.
         Bytes are counted after compression.
 
-        If ``dry_run`` is true, the missing files are only counted, and ``bytes_sent`` is their uncompressed size.
+        If ``dry_run`` is true, the missing files are only counted, and ``bytes_sent`` is their uncompressed size. If
+        ``switch`` is false, the release is installed beside the current one.
         """
         with session:
             session.reset_timeout(timeout)
@@ -124,7 +130,7 @@ class NodeDeployer:
                 _send_files(session, list(missing_files_by_digest.values()), report)
             transfer_details["bytes_sent"] = session.bytes_sent
             report("installing" if missing_files_by_digest else "checking")
-            return {**session.activate_release(), **transfer_details}
+            return {**session.activate_release(switch=switch), **transfer_details}
 
 
 class NodeSession(Generic[ResponseT]):
@@ -149,6 +155,7 @@ class NodeSession(Generic[ResponseT]):
         self._python_info: PythonInfo | None = None
         self._missing_digests: list[str] | None = None
         self._needs_manifest = False
+        self._data: list[str] = []
         self._is_ready_to_activate = False
         self._final_response: ResponseT | None = None
         self._node_function = node_function
@@ -216,20 +223,33 @@ class NodeSession(Generic[ResponseT]):
             self._read_messages()
         return self._is_ready_to_activate
 
-    def activate_release(self) -> ResponseT:
+    def activate_release(self, *, switch: bool = True) -> ResponseT:
         """Wait until the node has tested the release, tell the node to activate it, and return the final response.
 
         If the remote command ends before the release is ready, no activation request is sent, and the command's
         response is returned.
         """
         if self.wait_until_ready_to_activate():
-            self.send({"switch": True})
+            self.send({"switch": switch})
         return self.wait_for_response()
 
     def wait_for_response(self) -> ResponseT:
         while self._final_response is None:
             self._read_messages()
         return self._final_response
+
+    def iter_data(self) -> Iterator[bytes]:
+        """Yield the bytes that the node exports, until its command ends."""
+        while self._data or self._final_response is None:
+            if self._deadline.has_expired():
+                raise self._make_timeout_error()
+            if not self._data:
+                self._read_messages()
+                continue
+            try:
+                yield zlib.decompressobj().decompress(binascii.a2b_base64(self._data.pop(0)), EXPORT_CHUNK_BYTES)
+            except (ValueError, zlib.error) as error:
+                raise NodeError("the node sent damaged data", where=self._node.name, fix="try again") from error
 
     def flush(self) -> None:
         """Send all buffered data. Raises CommandTimeoutError, ConnectionLostError, NodeError."""
@@ -265,6 +285,8 @@ class NodeSession(Generic[ResponseT]):
                 message: DeployMessage = parse_answer_as_type(DeployMessage, answer, self._node.name)
                 if "facts" in message:
                     self._python_info = message["facts"]
+                if "data" in message and len(self._data) < MAX_QUEUED_CHUNKS:
+                    self._data.append(message["data"])
                 if "lacking" in message:
                     self._missing_digests = message["lacking"]
                 self._needs_manifest |= "needs_manifest" in message

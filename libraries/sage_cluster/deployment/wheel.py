@@ -81,6 +81,11 @@ class PackageFile(FormerPackageFileNames):
     is_deflated: bool = field(compare=False)
     iter_chunks: Callable[[], Iterable[bytes]] = field(compare=False)
 
+    def read_bytes(self) -> bytes:
+        """Return the uncompressed content."""
+        data = b"".join(self.iter_chunks())
+        return zlib.decompress(data, -zlib.MAX_WBITS) if self.is_deflated else data
+
     @classmethod
     def from_bytes(cls, install_path: str, data: bytes) -> PackageFile:
         """Create a package file from bytes in memory. The bytes are sent uncompressed."""
@@ -149,7 +154,7 @@ def _parse_wheel(path: Path, archive: zipfile.ZipFile, wheel_fd: int) -> Wheel:
             continue
         digest = _verify_member(path, archive, info, recorded_digests, dist_info_dir)
         mode = info.external_attr >> 16
-        install_path = _get_install_path(path, info.filename)
+        install_path = get_install_path(path, info.filename)
         if stat.S_ISLNK(mode):
             raise _make_damaged_wheel_error(path, f"'{info.filename}' is a symbolic link, which a wheel must not have")
         is_executable = bool(mode & 0o111) or install_path.startswith("bin/")
@@ -218,7 +223,7 @@ def _hash_member(archive: zipfile.ZipFile, info: zipfile.ZipInfo, algorithm: str
     return hashlib.new(algorithm, archive.read(info)).digest() if algorithm in ("sha384", "sha512") else b""
 
 
-def _get_install_path(wheel_path: Path, member_name: str) -> str:
+def get_install_path(wheel_path: Path, member_name: str) -> str:
     """Return the path at which a file from a wheel is installed. The path starts with site/, bin/ or data/."""
     parts = PurePosixPath(member_name).parts
     if member_name.startswith("/") or ".." in parts or "\\" in member_name or "\0" in member_name or not parts:

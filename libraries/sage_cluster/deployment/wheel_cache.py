@@ -29,6 +29,7 @@ from sage_cluster.deployment.wheel import Wheel
 from sage_cluster.errors import DeploymentError
 
 MAX_CACHE_ENTRIES = 20
+MAX_PORTED_WHEELS = 500
 NO_REQUIREMENTS = Requirements()
 DEPENDENCY_FILE_PATTERNS = ("*.toml", "*.lock", "setup.py", "setup.cfg", "requirements*.txt")
 
@@ -123,6 +124,12 @@ class WheelCache:
             *(builder.build_for_platform(partial(self.build, tree), platform) for tree in trees),
         ]
 
+    def fetch_wheel(self, requirement: str, platform: NodePlatform) -> Path:
+        """Return the index's wheel for one requirement, without its dependencies. Raises DeploymentError."""
+        key = f"{requirement}{replace(platform, installed=())}{self._fingerprint_local_wheels()}"
+        download = partial(self.download, [requirement], platform)
+        return _get_only_wheel(self._get_or_create_entry("ported", key, download, MAX_PORTED_WHEELS))
+
     def download(
         self, lines: Sequence[str], platform: NodePlatform, directory: Path, settings: IndexSettings | None = None
     ) -> None:
@@ -175,7 +182,9 @@ class WheelCache:
             shutil.copy(builder.build_for_platform(partial(build_source, package), platform), directory)
         self.download(lines, platform, directory, settings)
 
-    def _get_or_create_entry(self, subdirectory: str, key: str, populate: Callable[[Path], None]) -> Path:
+    def _get_or_create_entry(
+        self, subdirectory: str, key: str, populate: Callable[[Path], None], max_entries: int | None = None
+    ) -> Path:
         """Return the directory of a cache entry. A missing entry is created atomically by calling ``populate``."""
         entry_dir = self._directory / subdirectory / hashlib.sha256(key.encode(errors="replace")).hexdigest()[:32]
         if entry_dir.is_dir():
@@ -190,7 +199,7 @@ class WheelCache:
         finally:
             shutil.rmtree(partial_dir, ignore_errors=True)
         entries = sorted(entry_dir.parent.glob("[!.]*"), key=lambda entry: entry.stat().st_mtime)
-        for old_entry in entries[:-MAX_CACHE_ENTRIES]:
+        for old_entry in entries[: -(max_entries or MAX_CACHE_ENTRIES)]:
             shutil.rmtree(old_entry, ignore_errors=True)
         return entry_dir
 

@@ -88,7 +88,8 @@ class RequestVersionSource(Protocol):
 class StartRequest:
     """The options for starting Ray on a node. See `protocol.StartSpec` for their meanings.
 
-    ``head_address`` supplies the head's address when the head is not running yet.
+    ``head_address`` supplies the head's address when the head is not running yet. With ``keeps_release``, a new head
+    starts with the running release, although another one is deployed.
     """
 
     fence: bool = False
@@ -100,6 +101,7 @@ class StartRequest:
     head_versions: protocol.RayAndPythonVersions | None = None
     alive_nodes: Sequence[protocol.RayNodeInfo] = ()
     head_network_namespace: str = ""
+    keeps_release: bool = False
 
     @classmethod
     def from_head_plan(cls, head_plan: protocol.StartPlan, *, fence: bool, session: str = "") -> StartRequest:

@@ -29,7 +29,7 @@ SCRIPT = re.sub(r"(?m)^ *(#.*\n)?", "", files(__package__).joinpath("container.s
 START_FUNCTIONS = frozenset({"start", "start_head", "held_start"})
 FUNCTIONS_WITHOUT_RAY = frozenset({"probe", "probe_repeatedly", "stop", "plan_stop", "read_log"})
 """The functions that must work although the image or the GPU driver is broken, if need be on the host."""
-HOST_MODULES = (".record", ".supervisor_home", ".authorized_keys")
+HOST_MODULES = (".record", ".inventory", ".supervisor_home", ".authorized_keys")
 """The modules that need no Ray. The host's Python, if there is one, runs them faster and without the engine."""
 IDLE_HEARTBEAT: Heartbeat = {
     "running": [],

@@ -105,6 +105,8 @@ def build_node_status(node: RayNode, probe: ProbeResponse | SageError, node_tabl
         processes=tuple(probe["processes"]),
         ports=tuple(probe["ports"]),
         resources=row.get("resources", {}) if row else {},
+        release=(probe["code"]["running"] or "") if "code" in probe else "",
+        deployed_release=probe["code"]["current"].partition("-")[2] if "code" in probe else "",
         load=probe["load"],
         free_bytes=probe["free_bytes"],
         problem=_describe_missing_files(node, probe) or probe.get("ray_problem", death_message),

@@ -66,7 +66,8 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
         "-c",
         health_check_settings["command"],
     ]
-    problem, output = _run_command(argv, environ | build_release_environ(spec["sage_home"], environ), deadline)
+    release_environ = build_release_environ(spec["sage_home"], environ, spec.get("release"))
+    problem, output = _run_command(argv, environ | release_environ, deadline)
     return problem and _format_failure(f"the health check {problem}", output)
 
 

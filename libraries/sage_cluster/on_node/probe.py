@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
 from sage_cluster.on_node.conditions import get_disk_space, get_oom_warnings, get_storage_warnings
+from sage_cluster.on_node.deploy.inventory import read_inventory
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.main import handle_request, write_prefixed_line
 from sage_cluster.on_node.ports import find_listening_ports, get_raylet_identity, read_listening_sockets
@@ -55,6 +56,7 @@ def probe(spec: ProbeSpec) -> ProbeResponse:
         "raylet": {"pid": raylet.pid, "state": raylet.state, **get_raylet_identity(raylet, sockets)}
         if raylet
         else None,
+        "code": read_inventory(spec, raylet.environ if raylet else None),
         "temp_dir": temp_dir,
         "gcs_running": gcs is not None,
         "health": "hung" if gcs and gcs.state == "T" else get_raylet_health(temp_dir, raylet),

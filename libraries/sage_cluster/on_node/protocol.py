@@ -73,6 +73,19 @@ class ImageCheckResponse(TypedDict):
     versions: RayAndPythonVersions
 
 
+class ReleaseInventory(TypedDict):
+    """The releases on a node.
+
+    ``installed``, oldest first, ``current`` and its ``previous`` are names of directories. ``running`` is the name of
+    the raylet's package, "" if it has none, and None if no raylet runs.
+    """
+
+    installed: FailFastList[str]
+    current: str
+    previous: str
+    running: str | None
+
+
 class NodeSpec(TypedDict):
     """A node's settings, which the controller sends with every request.
 
@@ -82,6 +95,8 @@ class NodeSpec(TypedDict):
     - ``former_temp_dir``: the old default for ``temp_dir``. It is used as long as the node has a Ray session there.
     - ``environment``: the name of a Python environment that sage-cluster installs. If set, ``sage_home`` is that
       environment's directory.
+    - ``release``: the directory of the release to use instead of the current one, or "" for none.
+    - ``pinned_packages``: the packages that a deployment must not prune.
     - ``is_trial``: the request checks a new environment, from which a container hides the running Ray.
     - ``env``: environment variables. They are sent on standard input; see `sage_cluster.on_node.private_input`.
     - ``version``: a logical timestamp that orders start and stop requests; see `sage_cluster.on_node.stop_mark`.
@@ -89,6 +104,8 @@ class NodeSpec(TypedDict):
     """
 
     container: NotRequired[ContainerSpec]
+    release: NotRequired[str]
+    pinned_packages: NotRequired[list[str]]
     is_trial: NotRequired[bool]
     environment: NotRequired[str]
     health_check: NotRequired[HealthCheckSettings]
@@ -447,6 +464,7 @@ class SharedStateRecord(TypedDict):
     leases: SizeLimitedDict[LeaseState]
     outcome: str
     missed_stop: bool
+    code: NotRequired[ReleaseInventory]
     definition_tag: NotRequired[str]
     definition: NotRequired[str]
     problem: NotRequired[str]
@@ -635,6 +653,7 @@ class OptionalProbeFields(TypedDict, total=False):
     versions: RayAndPythonVersions
     warnings: FailFastList[str]
     record: SharedStateRecord
+    code: ReleaseInventory
     work: FailFastList[WorkStatusRow]
     fingerprint: str
     temp_dir: str
@@ -712,6 +731,7 @@ class Heartbeat(TypedDict):
     session: str
     nodes: FailFastList[RayNodeInfo] | None
     dashboard_wanted: bool
+    release: NotRequired[str | None]
 
 
 @final
@@ -781,8 +801,20 @@ class PlatformInfoMessage(TypedDict):
     facts: PythonInfo
 
 
+@final
+class DataMessage(TypedDict):
+    """A part of an exported release, compressed and in base64."""
+
+    data: str
+
+
 DeployMessage = (
-    PlatformInfoMessage | ManifestRequest | MissingFilesMessage | ReleaseReadyMessage | DeployHeartbeatMessage
+    DataMessage
+    | PlatformInfoMessage
+    | ManifestRequest
+    | MissingFilesMessage
+    | ReleaseReadyMessage
+    | DeployHeartbeatMessage
 )
 
 
@@ -803,7 +835,7 @@ class Manifest(OptionalManifestFields):
     """A release's content: each file's path, SHA-256, size and executable flag."""
 
     name: str
-    files: list[tuple[str, str, int, bool]]
+    files: FailFastList[tuple[str, str, int, bool]]
     scripts: dict[str, str]
     imports: list[str]
     entry_points: list[str]
@@ -816,7 +848,7 @@ class ControllerDeployMessage(TypedDict, total=False):
     ``manifest_digest`` and the ``dependencies_digest``. If the node asks for a manifest, a message with its ``length``
     follows: first the project's, then that of the dependencies. Each missing file is then announced with ``blob`` (its
     digest), ``deflated`` (whether it is compressed) and ``length``. The last message sets ``switch``, which tells the
-    node to make the release current.
+    node whether to make the release current. In an export, ``wanted`` has the path and digest of each file to send.
 
     A message with a ``length`` is followed by that many raw bytes.
     """
@@ -829,6 +861,7 @@ class ControllerDeployMessage(TypedDict, total=False):
     deflated: bool
     length: int
     switch: bool
+    wanted: list[tuple[str, str]]
 
 
 class OptionalDeployFields(TypedDict, total=False):

@@ -10,10 +10,12 @@ machines are never compared.
 from __future__ import annotations
 
 import fcntl
+import os
 import time
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files, intent, stop_mark
+from sage_cluster.on_node.deploy.environ import get_deploy_dir
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.sessions import find_session_processes
 
@@ -42,6 +44,15 @@ def exchange(spec: StateSyncSpec) -> SharedStateRecord:
     If saving fails, the result holds the stored state and a ``problem`` message. Raises RecordError if the request is
     malformed.
     """
+    record = _merge_request(spec)
+    if os.path.isdir(get_deploy_dir(spec["sage_home"])):
+        from sage_cluster.on_node.deploy.inventory import inventory
+
+        record["code"] = inventory(spec)
+    return record
+
+
+def _merge_request(spec: StateSyncSpec) -> SharedStateRecord:
     try:
         received_entries = intent.unpack_entries(spec["entries"])
         received_definition = (

@@ -413,7 +413,7 @@ def build_ray_environ(spec: StartSpec, environment: RayEnvironment, overrides: M
         SETTINGS_FINGERPRINT_VARIABLE: spec.get("fingerprint", ""),
         "RAY_USAGE_STATS_ENABLED": "0",
     }
-    return environ | build_release_environ(spec["sage_home"], environ)
+    return environ | build_release_environ(spec["sage_home"], environ, spec.get("release"))
 
 
 def _run_ray_start(

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import state_files
 from sage_cluster.on_node.cgroups import count_oom_kills
+from sage_cluster.on_node.deploy.inventory import get_running_package
 from sage_cluster.on_node.environment import EnvironmentNotFoundError
 from sage_cluster.on_node.former_directory import resolve_temp_dir
 from sage_cluster.on_node.main import write_prefixed_line
@@ -191,6 +192,7 @@ class RayProcessMonitor:
             "health": self._raylet_health,
             "node_id": raylet.node_id if raylet else "",
             "session": raylet.session if raylet else "",
+            "release": get_running_package(raylet.environ) if raylet else None,
             "nodes": self._ray_nodes,
             "dashboard_wanted": self._spec["role"] == "head" and self._spec["dashboard"],
         }

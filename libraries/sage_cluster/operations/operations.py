@@ -7,14 +7,14 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
 from sage_cli.deprecation import resolve_deprecated_name
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.coordinator import Coordinator
-from sage_cluster.errors import ClusterBusyError, DeploymentError, NodeError, SshError
+from sage_cluster.errors import ClusterBusyError, DeploymentError, NodeError, RefusedError, SshError
 from sage_cluster.model import NodeResult, OperationResult
 from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import Kind, Operation, get_operation_kind
@@ -67,6 +67,12 @@ class OperationRunner:
         self.journal = Journal(config_path)
         self._report_progress = report
         self._owner_thread_ids: set[int] = set()
+        self._warnings: list[tuple[str, str]] = []
+
+    def warn(self, node: str, warning: str) -> None:
+        """Journal a warning about a change, and add it to the running operation's result, whichever step made it."""
+        self.journal.record("warning", node=node, warning=warning)
+        self._warnings.append((node, warning))
 
     @contextmanager
     def exclusive(self, operation: Operation | str, wait: float = 0.0, *, dry_run: bool = False) -> Iterator[bool]:
@@ -90,6 +96,7 @@ class OperationRunner:
         ):
             start_time = time.monotonic()
             self._owner_thread_ids.add(thread_id)
+            self._warnings.clear()
             try:
                 if dead_holder:
                     # Even if the process was killed after releasing the lease, it never showed its result.
@@ -115,11 +122,23 @@ class OperationRunner:
         Raises ClusterBusyError or ConfigError.
         """
         start_time = time.monotonic()
-        with self.exclusive(operation, wait, dry_run=dry_run) as is_outermost:
-            result = run_and_collect_results(Operation.coerce(operation).label, work, dry_run=dry_run)
+        refusals: list[RefusedError] = []
+
+        def run_work() -> Iterator[NodeResult | OperationResult]:
+            try:
+                yield from work()
+            except RefusedError as error:
+                refusals.append(error)
+                raise
+
+        with suppress(RefusedError), self.exclusive(operation, wait, dry_run=dry_run) as is_outermost:
+            result = run_and_collect_results(Operation.coerce(operation).label, run_work, dry_run=dry_run)
             result = replace(result, elapsed=time.monotonic() - start_time)
             if is_outermost:
+                result = _attach_warnings(result, self._warnings)
                 self.journal.record("result", **result.to_dict())
+            if refusals:  # the lease must see it, or it would count the operation as done
+                raise refusals[0]
         return result
 
     @contextmanager
@@ -189,6 +208,16 @@ class OperationRunner:
             where=str(self._lock.path),
             fix=f"wait for it (--wait SECONDS, or wait= in Python), or end that process{hint}",
         )
+
+
+def _attach_warnings(result: OperationResult, warnings: Iterable[tuple[str, str]]) -> OperationResult:
+    """Add each warning to the result of its node, or else to the first result."""
+    nodes = list(result.nodes)
+    for name, warning in dict.fromkeys(warnings) if nodes else ():
+        index = next((index for index, node in enumerate(nodes) if node.name == name), 0)
+        details = nodes[index].details
+        nodes[index] = replace(nodes[index], details={**details, "warnings": [*details.get("warnings", ()), warning]})
+    return replace(result, nodes=tuple(nodes))
 
 
 def __getattr__(name: str) -> object:

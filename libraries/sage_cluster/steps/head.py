@@ -16,7 +16,8 @@ from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.fingerprint import uses_current_settings
 from sage_cluster.nodes.spec import RayNode, get_head_node, select_peer_hosts
 from sage_cluster.on_node.protocol import DashboardStatus, HeadStartResponse
-from sage_cluster.steps.parallel import run_on_nodes, start_with_retry
+from sage_cluster.parallel import run_on_nodes, start_with_retry
+from sage_cluster.provisioning.prepare import Preparation, StartKind
 
 StartupStageCallback = Callable[[str], None] | None
 
@@ -43,6 +44,9 @@ def start_head(
     """
     context.config.check_no_conflicts()
     config = context.config.load()
+    kind = StartKind.RESTART if request.fence else StartKind.START
+    if request.recover or request.keeps_release:
+        kind = StartKind.RESUME
     request = replace(
         request, recover=request.recover and config.recovery.keep_workers, peer_hosts=select_peer_hosts(config)
     )
@@ -50,8 +54,9 @@ def start_head(
 
     def start_and_verify_head(head: RayNode) -> dict[str, object]:
         nonlocal is_newly_started, dashboard_problem
+        prepared = Preparation(context).prepare_start(head, kind)
         context.nodes.download_token_if_missing(head)
-        start_reply = _start_ray(context, head, request, on_stage)
+        start_reply = _start_ray(context, prepared.node, request, on_stage)
         is_newly_started = not start_reply["already_running"]
         if start_reply["node_id"] not in {row["node_id"] for row in start_reply["nodes"] if row["state"] == "ALIVE"}:
             raise NodeError("the head started, but Ray does not call it ALIVE", where=head.name)

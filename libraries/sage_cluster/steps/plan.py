@@ -10,7 +10,8 @@ from sage_cluster.model import NodeResult, NodeState
 from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes, select_peer_hosts
 from sage_cluster.on_node.protocol import StartPlan
-from sage_cluster.steps.parallel import run_on_nodes
+from sage_cluster.parallel import run_on_nodes
+from sage_cluster.provisioning.prepare import Preparation, StartKind
 from sage_cluster.steps.rolling_restart import make_skipped_result
 from sage_cluster.steps.worker_steps import WorkerSteps
 
@@ -25,22 +26,26 @@ class DryRunPlanner:
     Each node's result has the planned actions in ``details["steps"]``, which is empty if there is nothing to do. If Ray
     would be started, ``details["command"]`` is the command that would start it.
 
-    A method that needs the head raises NodeError or SshError if the head does not respond.
+    A method that needs the head raises NodeError or SshError if the head does not respond. The check before a restart
+    passes a real ``preparation``, so that nodes have their code before they are stopped.
     """
 
-    def __init__(self, context: ClusterContext) -> None:
+    def __init__(self, context: ClusterContext, preparation: Preparation | None = None) -> None:
+        self._preparation = preparation
         self._context = context
         self._nodes = context.nodes
         self._worker_steps = WorkerSteps(context)
 
     def plan_start(self, *, restart: bool = False) -> tuple[NodeResult, ...]:
         self._context.config.check_no_conflicts()
-        config = self._context.config.load()
+        config = self._get_preparation().config
         head, workers = get_head_node(config), get_worker_nodes(config)
         plans_by_node: dict[str, StartPlan] = {}
         (head_result,) = self._plan_starts(
             [head], StartRequest(fence=restart, peer_hosts=select_peer_hosts(config)), plans_by_node
         )
+        if head_result.success and head.name not in plans_by_node:  # it has no Python yet to make a plan with
+            return (head_result, *self._plan_starts(workers, None, plans_by_node))
         if (head_plan := plans_by_node.get(head.name)) is None:
             error = "it would not be started, because the head would not start"
             return (
@@ -75,7 +80,7 @@ class DryRunPlanner:
         project = self._context.config.load().deploy.content
         results = []
         for result in self.plan_worker_start(workers):
-            deploy_steps = [f"deploy {project}"] if project else []
+            deploy_steps = [f"deploy {project}"] if self._get_preparation().needs_first_build(result.name) else []
             config_steps = [] if result.name in configured_names else ["put it into the configuration"]
             steps = [*deploy_steps, *result.details.get("steps", ()), *config_steps]
             results.append(replace(result, details={**result.details, "steps": steps}))
@@ -116,25 +121,34 @@ class DryRunPlanner:
 
         return self._plan_on_nodes(workers, plan_node_removal)
 
+    def _get_preparation(self) -> Preparation:
+        self._preparation = self._preparation or Preparation(self._context, dry_run=True)
+        return self._preparation
+
     def _plan_starts(
-        self, nodes: Sequence[RayNode], request: StartRequest, plans_by_node: dict[str, StartPlan]
+        self, nodes: Sequence[RayNode], request: StartRequest | None, plans_by_node: dict[str, StartPlan]
     ) -> tuple[NodeResult, ...]:
-        """Plan the start of the nodes, and store each node's plan in ``plans_by_node``."""
-        return self._plan_on_nodes(
-            nodes,
-            lambda node: _describe_start_plan(
-                plans_by_node.setdefault(node.name, self._nodes.plan_start(node, request))
-            ),
-        )
+        """Plan the start of the nodes, and store each node's plan in ``plans_by_node``.
+
+        Without a request, only the nodes' preparation is planned.
+        """
+        preparation = self._get_preparation()
+        is_restart = not request or request.fence or request.session == FUTURE_RAY_SESSION_NAME
+
+        def plan_node(node: RayNode) -> Mapping[str, object]:
+            prepared = preparation.prepare(node, StartKind.RESTART if is_restart else StartKind.START)
+            if not (request and prepared.has_environment):
+                return {"steps": [*prepared.steps, "check the node", "start Ray"]}
+            plan = plans_by_node[node.name] = self._nodes.plan_start(prepared.node, request)
+            steps = [*prepared.steps, *_describe_stop_steps(plan["ends"]), *(["start Ray"] if plan["command"] else [])]
+            return {**plan, "steps": steps}
+
+        return self._plan_on_nodes(nodes, plan_node)
 
     def _plan_on_nodes(
         self, nodes: Sequence[RayNode], plan_for_node: Callable[[RayNode], Mapping[str, object]]
     ) -> tuple[NodeResult, ...]:
         return run_on_nodes(self._context, nodes, plan_for_node, running_phase=CHECKING_PHASE, success_phase="checked")
-
-
-def _describe_start_plan(plan: StartPlan) -> dict[str, object]:
-    return {**plan, "steps": [*_describe_stop_steps(plan["ends"]), *(["start Ray"] if plan["command"] else [])]}
 
 
 def _describe_stop_steps(processes: Sequence[str]) -> list[str]:

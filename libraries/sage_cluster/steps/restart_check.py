@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -13,11 +13,14 @@ from sage_cluster.errors import (
     HostKeyChangedError,
     HostKeyUnknownError,
     NodeError,
+    RefusedError,
     SageError,
     SshError,
 )
 from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, get_head_node, select_peer_hosts
+from sage_cluster.provisioning.environments.own import Environment
+from sage_cluster.provisioning.prepare import Preparation, StartKind
 from sage_cluster.ssh.pool import map_in_parallel
 
 UNMANAGEABLE_NODE_ERRORS = (
@@ -31,12 +34,19 @@ UNMANAGEABLE_NODE_ERRORS = (
 
 
 def prepare_restart(
-    context: ClusterContext, head: RayNode, workers: Sequence[RayNode], error_footer: str, *, check: bool
+    context: ClusterContext,
+    head: RayNode,
+    workers: Sequence[RayNode],
+    error_footer: str,
+    *,
+    check: bool,
+    environment: Environment | None = None,
+    kind: StartKind = StartKind.RESTART,
 ) -> None:
     """Save the authentication token, and check that the nodes could start again after being stopped.
 
     Stopping the head deletes the token there, so the token is first downloaded to this machine. If ``check`` is true,
-    the head and the running workers are then checked.
+    the head and the running workers then get the code that they will run in ``environment``, and are checked.
 
     Raises ConfigError, or a NodeError that lists every problem found. ``error_footer`` becomes the last line
     of the NodeError, and should tell the user what state the cluster was left in.
@@ -48,17 +58,23 @@ def prepare_restart(
             nodes.download_token_if_missing(get_head_node(config))
     if not check:
         return
+    preparation = Preparation(context, environment)
 
-    if start_errors_text := "\n".join(map(str, _find_start_errors(context, head, workers))):
-        context.coordinator.is_operation_refused = True
-        raise NodeError(
+    def prepare(node: RayNode) -> RayNode:
+        return preparation.prepare(node, kind).node
+
+    if start_errors_text := "\n".join(map(str, _find_start_errors(context, head, workers, prepare))):
+        raise RefusedError(
             f"{start_errors_text}\nto go ahead anyway, add --no-check (check=False in Python)\n{error_footer}"
         )
 
 
-def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence[RayNode]) -> list[SageError]:
+def _find_start_errors(
+    context: ClusterContext, head: RayNode, workers: Sequence[RayNode], prepare: Callable[[RayNode], RayNode]
+) -> list[SageError]:
     config, nodes = context.config.load(), context.nodes
     try:
+        head = prepare(head)
         head_raylet = nodes.probe(head)["raylet"]
         nodes.download_token_if_missing(head)
         head_start_plan = nodes.plan_start(
@@ -79,9 +95,9 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
                 raise
             return
         if raylet:
-            nodes.plan_start(worker, replace(request, session=raylet["session"]))
-        elif config.is_trial:  # the new environment cannot tell whether the worker runs
-            nodes.plan_start(worker, request)
+            nodes.plan_start(prepare(worker), replace(request, session=raylet["session"]))
+        elif worker.spec.get("is_trial"):  # the new environment cannot tell whether the worker runs
+            nodes.plan_start(prepare(worker), request)
 
     return [
         error for _, error in map_in_parallel(workers, check_worker_can_restart, config.ssh.max_connections) if error

@@ -13,7 +13,8 @@ from sage_cluster.errors import NodeError, SageError
 from sage_cluster.model import NodeResult
 from sage_cluster.nodes.spec import RayNode, get_head_node
 from sage_cluster.on_node.protocol import RayNodeInfo
-from sage_cluster.steps.parallel import run_on_nodes
+from sage_cluster.parallel import run_on_nodes
+from sage_cluster.provisioning.prepare import StartKind
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 RESTART_NOT_BEGUN_PHASE = "waiting"
@@ -95,7 +96,7 @@ class RollingRestart:
                 if not stop_result.success:
                     return stop_result
                 stop_details = stop_result.details
-            result = self._worker_steps.start([node])[0]
+            result = self._worker_steps.start([node], kind=StartKind.RESTART)[0]
         except SageError as error:
             result = NodeResult(node.name, False, "restarting", error=str(error))
         elapsed_seconds = time.monotonic() - start_time

@@ -29,8 +29,9 @@ from sage_cluster.on_node.protocol import (
     StartResponse,
 )
 from sage_cluster.on_node.ray_arguments import get_first_worker_port
+from sage_cluster.parallel import run_on_nodes, start_with_retry
+from sage_cluster.provisioning.prepare import Preparation, StartKind
 from sage_cluster.steps.held_starts import PreparedWorkerStarts
-from sage_cluster.steps.parallel import run_on_nodes, start_with_retry
 from sage_cluster.waiting import wait_until
 
 
@@ -45,6 +46,7 @@ class WorkerSteps:
         self,
         nodes: Sequence[RayNode],
         *,
+        kind: StartKind = StartKind.START,
         fence: bool = False,
         restart_disconnected: bool = False,
         prepared_starts: PreparedWorkerStarts | None = None,
@@ -60,16 +62,18 @@ class WorkerSteps:
         config = self._context.config.load()
         head, request = get_head_node(config), self.build_join_request(fence=fence)
         self._nodes.download_token_if_missing(head)
+        preparation = Preparation(self._context)
         attempted_worker_names: list[str] = []
         start_replies: dict[str, StartResponse] = {}
 
         def start_worker(node: RayNode) -> StartResponse:
+            prepared = preparation.prepare_start(node, kind)
             attempted_worker_names.append(node.name)
             start_replies[node.name] = start_with_retry(
                 self._context,
                 node,
                 lambda timeout_seconds: self._nodes.start(
-                    node,
+                    prepared.node,
                     request,
                     timeout_seconds,
                     prepared_starts.pop_prepared_start(node) if prepared_starts else None,
@@ -139,6 +143,16 @@ class WorkerSteps:
                 for node_result in self.start([node for node in nodes if node.name in disconnected_names], fence=True)
             }
         return tuple(results_by_name.values())
+
+    def start_new(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
+        """Start workers that are being added. If nothing is deployed yet, the configured project is built for them."""
+        preparation, results = Preparation(self._context), {}
+        if bare := [node for node in nodes if preparation.needs_first_build(node.name)]:
+            from sage_cluster.provisioning.deploying import deploy_project  # noqa: PLC0415 - few starts build
+
+            results = {each.name: each for each in deploy_project(self._context, preparation, bare) if not each.success}
+        results |= {each.name: each for each in self.start([node for node in nodes if node.name not in results])}
+        return tuple(results[node.name] for node in nodes)
 
     def _record_worker_settings(self, nodes: Sequence[RayNode], up_to_date_names: Collection[str]) -> None:
         """Record the workers' settings in the cluster's shared configuration.

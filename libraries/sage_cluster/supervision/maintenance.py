@@ -14,8 +14,8 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import WORK_DIGEST_KEY
 from sage_cluster.errors import ClusterBusyError, ConfigError, SageError
 from sage_cluster.nodes.spec import get_head_node
+from sage_cluster.parallel import run_on_nodes
 from sage_cluster.steps.former_heads import FormerHeadTracker
-from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.steps.worker_steps import WorkerSteps
 from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.job_retries import JobRetrier

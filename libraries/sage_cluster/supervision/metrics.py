@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import threading
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConfigError
 from sage_cluster.model import SupervisorView
+from sage_cluster.provisioning.differences import is_restart_pending
+from sage_cluster.provisioning.releases import ReleaseTracker
 from sage_cluster.supervision.alerts import Event
-from sage_cluster.supervision.health import Health
+from sage_cluster.supervision.health import Health, NodeRecord
 from sage_cluster.supervision.leadership import Leadership
 
 if TYPE_CHECKING:
@@ -36,6 +38,7 @@ class MetricsExporter:
 
     def __init__(self, context: ClusterContext, leadership: Leadership) -> None:
         self.states_by_node: Mapping[str, SupervisorView] = {}
+        self.node_records: Sequence[NodeRecord] = ()
         self._context = context
         self._leadership = leadership
         self._alert_counts: Counter[tuple[str, str]] = Counter()
@@ -89,6 +92,7 @@ class MetricsExporter:
             for state in Health:
                 gauge.add_metric([node, state.value], node_status["state"] == state.value)
         yield gauge
+        yield from self._collect_releases()
         with self._lock:
             alert_counts = self._alert_counts.copy()
         for label, counter_specs, label_values in (
@@ -106,6 +110,32 @@ class MetricsExporter:
                 ):
                     counter.add_metric([label_value], alert_counts[event, label_value])
                 yield counter
+
+    def _collect_releases(self) -> Iterator[Metric]:
+        from prometheus_client.core import GaugeMetricFamily  # noqa: PLC0415
+
+        try:
+            record = ReleaseTracker(self._context, self._context.config.load(), dry_run=True).record
+        except ConfigError:
+            return
+        cluster = GaugeMetricFamily(
+            "sage_cluster_release_info", "The cluster's releases.", labels=["running", "deployed"]
+        )
+        cluster.add_metric([record.running.default.name, record.deployed.default.name], 1)
+        nodes = GaugeMetricFamily(
+            "sage_cluster_node_release_differs",
+            "1 if a node runs other code than the cluster.",
+            labels=["node", "release"],
+        )
+        is_pending = False
+        for node in self.node_records:
+            if (heartbeat := node.heartbeat) and (package := heartbeat.get("release")) is not None:
+                nodes.add_metric([node.name, package], bool(record) and package not in record.running.default)
+                is_pending |= is_restart_pending(record, node.name, package)
+        yield from (cluster, nodes)
+        yield GaugeMetricFamily(
+            "sage_cluster_restart_pending", "1 if a restart would change a node's code.", is_pending
+        )
 
     def _get_job_names(self) -> list[str]:
         try:

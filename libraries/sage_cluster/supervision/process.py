@@ -22,6 +22,7 @@ from sage_cluster.nodes.program import load_node_sources
 from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import SUPERVISE_OPERATION, SUPERVISE_SERVICE_OPERATION, Kind, get_operation_kind
 from sage_cluster.operations.operations import PREEMPT_SIGNAL
+from sage_cluster.provisioning.prepare import import_installers
 from sage_cluster.ssh import key_file
 from sage_cluster.state.holder import is_alive, is_from_earlier_release, is_local_holder, send_signal
 from sage_cluster.state.json_file import JsonFile
@@ -58,6 +59,7 @@ class SupervisorProcess:
         to exit, and any other caller gets a SageError. A service also keeps running after the cluster is stopped.
         """
         load_node_sources()
+        import_installers()
         config_manager = ConfigManager(self._config_path)
         config_manager.load()  # a missing or broken file fails now, not after the wait
         while is_service and not wait_until(

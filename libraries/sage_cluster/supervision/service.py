@@ -31,8 +31,8 @@ from sage_cluster.on_node import systemd
 from sage_cluster.on_node.authorized_keys import authorize
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.protocol import AuthorizedKeysSpec, ServiceResponse, ServiceSpec
+from sage_cluster.parallel import run_on_nodes
 from sage_cluster.state.auth_token import read_or_create_token
-from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.supervision.process import START_TIMEOUT_SECONDS, SupervisorProcess
 from sage_cluster.waiting import wait_until
 from sage_cluster.work_manager import load_declared_workloads

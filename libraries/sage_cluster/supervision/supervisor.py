@@ -473,6 +473,7 @@ class Supervisor:
         states: StatesByNode = {record.name: record.operator_view for record in assessed_records}
         self._components.publish_states(
             states,
+            assessed_records,
             has_all_workers=all(record.state in SETTLED_HEALTH_STATES for record in self._records_by_node.values()),
         )
         self._publish(states)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.context import ClusterContext
@@ -12,6 +12,7 @@ from sage_cluster.on_node.intent import CLUSTER_STOP_KEY
 from sage_cluster.operation import SUPERVISE_OPERATION, SUPERVISE_SERVICE_OPERATION
 from sage_cluster.supervision.alerts import AlertDispatcher
 from sage_cluster.supervision.event_command import EventCommandRunner
+from sage_cluster.supervision.health import NodeRecord
 from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.maintenance import MaintenanceTasks
@@ -54,10 +55,12 @@ class SupervisorComponents:
             if component:
                 component.stop()
 
-    def publish_states(self, states: Mapping[str, SupervisorView], *, has_all_workers: bool) -> None:
+    def publish_states(
+        self, states: Mapping[str, SupervisorView], records: Sequence[NodeRecord], *, has_all_workers: bool
+    ) -> None:
         if self._maintenance:
             self._maintenance.has_all_workers = has_all_workers
-        self._metrics.states_by_node = states
+        self._metrics.states_by_node, self._metrics.node_records = states, records
         self._leadership.publish_states(states)
 
     def apply_settings_and_check_exit(self, settings: RecoveryConfig) -> str:

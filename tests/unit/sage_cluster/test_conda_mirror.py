@@ -7,7 +7,7 @@ from threading import Thread
 
 import pytest
 
-from sage_cluster.environment.packages import _run_conda_helper
+from sage_cluster.provisioning.environments.packages import _run_conda_helper
 
 RECORD = {"name": "foo", "version": "1", "build": "0", "build_number": 0, "subdir": "linux-64", "sha256": "0" * 64}
 

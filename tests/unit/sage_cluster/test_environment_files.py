@@ -9,13 +9,13 @@ import pytest
 from sage_cluster.config.schema import Config, DeployConfig
 from sage_cluster.deployment import tools
 from sage_cluster.deployment.lockfile import LockedPackage
-from sage_cluster.environment import packages
-from sage_cluster.environment.lock import EnvironmentLockfile, Platform
-from sage_cluster.environment.node import NodeEnvironment
-from sage_cluster.environment.packages import PackageCache, compute_file_digest
 from sage_cluster.errors import CommandTimeoutError, DeploymentError, NodeError
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.environment import EnvironmentNotFoundError, environment_of
+from sage_cluster.provisioning.environments import packages
+from sage_cluster.provisioning.environments.lock import EnvironmentLockfile, Platform
+from sage_cluster.provisioning.environments.node import NodeEnvironment
+from sage_cluster.provisioning.environments.packages import PackageCache, compute_file_digest
 from tests.support.waiting import wait_for
 from tests.support.wheels import make_wheel
 

@@ -4,12 +4,12 @@ from collections import defaultdict
 from itertools import count
 
 import pytest
-
-from sage_cluster.deployment.session import NodeDeployer
-from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.environment.lock import EnvironmentLockfile
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache
+
+from sage_cluster.deployment.session import NodeDeployer
+from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.errors import CannotError
 from tests.support import simulated_cluster

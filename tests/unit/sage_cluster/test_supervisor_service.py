@@ -76,8 +76,8 @@ def test_the_package_names_every_dependency_that_the_managers_import():
     }
     owners = packages_distributions()
     # Only a subprocess of an installation imports rattler, and a supervisor installs nothing.
-    assert graph.find_modules_that_directly_import("rattler") == {"sage_cluster.environment.conda"}
-    assert not graph.find_modules_that_directly_import("sage_cluster.environment.conda")
+    assert graph.find_modules_that_directly_import("rattler") == {"sage_cluster.provisioning.environments.conda"}
+    assert not graph.find_modules_that_directly_import("sage_cluster.provisioning.environments.conda")
     program = "import sys, sage_cluster.deployment_manager; sys.exit('poetry' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", program], check=False).returncode == 0
     assert {normalize_package_name(owners[name][0]) for name in outside} - {

@@ -7,11 +7,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy import install
-from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME
+from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME, MANIFEST_FILE_NAME
 from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_signature
 from sage_cluster.on_node.deploy.store import (
     DEPENDENCIES_NAME,
-    MANIFEST_FILE_NAME,
     DamagedManifestError,
     ReleaseStore,
     compute_file_sha256,

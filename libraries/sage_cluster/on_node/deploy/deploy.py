@@ -15,15 +15,14 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.deploy import install
 from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, inject_channel
 from sage_cluster.on_node.deploy.dependencies import SharedDependencies
-from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME
+from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME, MANIFEST_FILE_NAME, PREVIOUS_RELEASE_FILE_NAME
 from sage_cluster.on_node.deploy.facts import query_python_info
 from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_signature
 from sage_cluster.on_node.deploy.store import (
-    MANIFEST_FILE_NAME,
     NODE_NAME_FILE,
-    PREVIOUS_RELEASE_FILE_NAME,
     DeployError,
     ReleaseStore,
+    sync_file_system,
 )
 from sage_cluster.on_node.environment import RayEnvironment, environment_of
 
@@ -55,7 +54,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     A dry run ends after reporting the missing files. If an error is raised, the current release is unchanged.
     """
     store = ReleaseStore(spec["sage_home"])
-    environment = _get_import_check_environment(spec, store)
+    environment = get_import_check_environment(spec, store)
     channel.send({"facts": query_python_info(environment)})
     digests = channel.receive(None)  # The controller may need minutes to build the package.
     # The generated scripts contain both paths.
@@ -74,7 +73,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
 
 @inject_channel
 def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
-    """Switch back to the previous release, after checking that it can still be imported.
+    """Switch to ``spec["release"]``, or else to the previous release, after checking that it can still be imported.
 
     Returns the names of the restored release and the replaced one. Raises DeployError.
 
@@ -82,10 +81,10 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     the controller had disconnected. The controller would then retry, and the node would go back two releases.
     """
     store = ReleaseStore(spec["sage_home"])
-    environment = _get_import_check_environment(spec, store)
+    environment = get_import_check_environment(spec, store)
     with store.hold_lock(LOCK_TIMEOUT_SECONDS):
         release_to_undo = store.get_release_to_undo(spec["operation_id"])
-        previous_release = store.get_previous_release(release_to_undo)
+        previous_release = spec.get("release") or store.get_previous_release(release_to_undo)
         if not previous_release:
             release_names = ", ".join(store.list_installed_releases()) or "none"
             raise DeployError(
@@ -114,7 +113,7 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
         }
 
 
-def _get_import_check_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment:
+def get_import_check_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment:
     """Return the `RayEnvironment` in which a release's imports are tested.
 
     The check gets the same environment variables as Ray, because the project may read them on import. Deployed releases
@@ -189,12 +188,14 @@ def _deploy_while_locked(
         )
         (release_dir / NODE_NAME_FILE).write_text(spec["name"], encoding="utf-8")
         install.check_imports(release_dir, manifest, environment, spec["timeout"])
+        sync_file_system(store.root)  # a start trusts a release that has a manifest, even after a power cut
         install.write_manifest(release_dir, manifest)
         file_signatures[MANIFEST_FILE_NAME] = get_stat_signature(f"{release_dir}/{MANIFEST_FILE_NAME}")
         save_signatures(release_dir, file_signatures)
         imports_checked_at = time.monotonic()
         channel.send({"ready": True})
-        channel.receive()
+        if not channel.receive()["switch"]:
+            return {"release": release_dir.name, "previous": previous_release}
         store.set_current_release(release_dir.name)
         dependencies.save_signatures()
     except BaseException as error:
@@ -211,7 +212,7 @@ def _deploy_while_locked(
         "release": release_dir.name,
         "previous": previous_release,
         "unchanged": False,
-        "removed": store.prune_releases(spec["keep"]),
+        "removed": store.prune_releases(spec["keep"], spec.get("pinned_packages", ())),
         "seconds": {
             "receive": round(upload_finished_at - start_time, 3),
             "install and try": round(imports_checked_at - upload_finished_at, 3),

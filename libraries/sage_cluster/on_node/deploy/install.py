@@ -11,13 +11,12 @@ import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.deploy.environ import DEPLOY_DIR_NAME
+from sage_cluster.on_node.deploy.environ import DEPLOY_DIR_NAME, MANIFEST_FILE_NAME
 from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME, get_stat_signature
 from sage_cluster.on_node.deploy.startup import STARTUP_PATH, generate_startup_module
 from sage_cluster.on_node.deploy.store import (
     DEPENDENCIES_NAME,
     FORMAT_VERSION,
-    MANIFEST_FILE_NAME,
     DamagedManifestError,
     DeployError,
     ReleaseStore,

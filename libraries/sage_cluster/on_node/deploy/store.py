@@ -24,7 +24,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME, DEPLOY_DIR_NAME
+from sage_cluster.on_node.deploy.environ import (
+    CURRENT_LINK_NAME,
+    DEPLOY_DIR_NAME,
+    MANIFEST_FILE_NAME,
+    PREVIOUS_RELEASE_FILE_NAME,
+)
 from sage_cluster.on_node.deploy.signatures import get_stat_signature
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import get_environ_value, list_all_processes, read_proc_strings
@@ -34,12 +39,9 @@ from sage_cluster.on_node.waiting import wait_until
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import Manifest
 
-MANIFEST_FILE_NAME = "manifest.json"
 DEPENDENCIES_NAME = "dependencies"
 FORMAT_VERSION = 3
 """The manifest's format version. Repeated from `sage_cli.formats`, which is not sent to nodes."""
-PREVIOUS_RELEASE_FILE_NAME = "before"
-"""File in each release that names its predecessor, skipping releases that differ only in configuration."""
 NODE_NAME_FILE = "node"
 """The file in each release that names the node it was deployed to. Several nodes may share a home directory."""
 RELEASE_NAME_PATTERN = re.compile(r"[0-9]{4,}-.+")
@@ -225,13 +227,16 @@ class ReleaseStore:
         for name in filter(PARTIAL_BLOB_NAME_PATTERN.fullmatch, os.listdir(self.blobs_dir)):
             os.unlink(f"{self.blobs_dir}/{name}")
 
-    def prune_releases(self, num_releases_to_keep: int) -> list[str]:
+    def prune_releases(self, num_releases_to_keep: int, pinned_packages: Iterable[str] = ()) -> list[str]:
         """Remove old releases, and return their names.
 
         The last ``num_releases_to_keep`` releases are kept, counting back from the current one. Releases that a running
-        process uses are also kept. Uploaded files that no release needs any more are deleted.
+        process uses are also kept, as is the newest one of each pinned package. Uploaded files that no release needs
+        any more are deleted.
         """
         releases_to_keep, release = self.find_releases_in_use(), self.get_current_release()
+        newest_by_package = {name.partition("-")[2]: name for name in self.list_installed_releases()}
+        releases_to_keep.update(newest_by_package.get(package, "") for package in pinned_packages)
         for _ in range(num_releases_to_keep):
             releases_to_keep.add(release)
             release = self.get_previous_release(release)

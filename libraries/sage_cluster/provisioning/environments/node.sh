@@ -19,16 +19,10 @@ inspect() {
     answer libc "$(getconf GNU_LIBC_VERSION 2>/dev/null || ldd --version 2>&1 | head -n 1)"
     [ -n "$name" ] || prefix=$home
     [ ! -f "$prefix/.complete" ] || [ ! -f "$prefix/bin/ray" ] || answer installed "$(cat "$prefix/.complete")"
-    [ ! -d "$prefix/deploy/current" ] || answer deployed yes
     [ ! -d "$packages" ] || answer received "$(cd "$packages" && echo *)"
     existing_dir=$root
     until [ -d "$existing_dir" ]; do existing_dir=$(dirname "$existing_dir"); done
     answer free "$(stat -f -c '%a %S' "$existing_dir")"
-}
-
-release() {
-    [ -n "$name" ] || prefix=$home
-    answer current "$(readlink "$prefix/deploy/current" || true)"
 }
 
 # Reads COUNT files, each after a line with its size, digest and name.

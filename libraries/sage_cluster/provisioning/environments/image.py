@@ -4,14 +4,46 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
+from typing import Self
 
+from sage_cluster.config.environment import ENVIRONMENT_SECTION, IMAGE_LOCK_NAME
 from sage_cluster.config.images import IMAGE_ID_PATTERN, ImageLock
+from sage_cluster.config.schema import Config
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import SUPERVISOR_CONFIG_DIGEST_KEY
 from sage_cluster.errors import CommandTimeoutError, NodeError, SageError, SshError
 from sage_cluster.nodes.container import make_container_error
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.on_node.versions import check_image
+from sage_cluster.provisioning.environments.own import Environment
+
+
+class ImageEnvironment(Environment):
+    """A set of container images, each pinned to its id."""
+
+    def __init__(self, context: ClusterContext, name: str, lock: ImageLock) -> None:
+        super().__init__(context, name)
+        self._lock = lock
+
+    @classmethod
+    def resolve(cls, context: ClusterContext, *, dry_run: bool) -> Self:
+        """Pin the configured images, and record them unless this is a dry run. Raises NodeError or SshError."""
+        lock = resolve_images(context, may_pull=not dry_run)
+        if not dry_run:
+            key = ENVIRONMENT_SECTION, lock.environment_name, IMAGE_LOCK_NAME
+            context.coordinator.update_shared_config({key: lock.model_dump(mode="json")})
+        return cls(context, lock.environment_name, lock)
+
+    def load_config(self) -> Config:
+        return self._context.config.load_for_environment(self.name, self._lock)
+
+    def install(self, node: RayNode, *, dry_run: bool) -> list[str]:
+        """Check that the node has its image, and that a new image has Ray. A dry run pulls nothing."""
+        if "container" in node.spec:
+            find_image(self._context, node, may_pull=not dry_run)
+            if node.spec.get("is_trial"):  # Podman copies an image for its first container, which takes long
+                self._context.nodes.call(node, check_image, node.spec, self._context.config.load().deploy.timeout)
+        return []
 
 
 def resolve_images(context: ClusterContext, *, may_pull: bool) -> ImageLock:
@@ -47,14 +79,6 @@ def has_moved_tag(context: ClusterContext, *, may_pull: bool) -> bool:
         with suppress(NodeError, SshError):  # the pinned images may still do
             return not resolve_images(context, may_pull=may_pull).ids.items() <= lock.ids.items()
     return False
-
-
-def prepare_image(context: ClusterContext, node: RayNode, *, may_pull: bool) -> None:
-    """Check that the node has its image, and that a new image has Ray. Raises NodeError or SshError."""
-    if "container" in node.spec:
-        find_image(context, node, may_pull=may_pull)
-        if node.spec.get("is_trial"):  # Podman copies an image for its first container, which takes long
-            context.nodes.call(node, check_image, node.spec, context.config.load().deploy.timeout)
 
 
 def find_image(context: ClusterContext, node: RayNode, *, may_pull: bool) -> str:

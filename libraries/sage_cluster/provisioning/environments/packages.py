@@ -19,8 +19,8 @@ from sage_cluster.deployment.requirements import Requirements, get_ray_serve_con
 from sage_cluster.deployment.resolver import Resolver
 from sage_cluster.deployment.tools import report_download, run_tool
 from sage_cluster.deployment.wheel_cache import WheelCache
-from sage_cluster.environment.lock import CONDA_SUBDIR_BY_ARCH, EnvironmentLockfile, Platform
 from sage_cluster.errors import DeploymentError
+from sage_cluster.provisioning.environments.lock import CONDA_SUBDIR_BY_ARCH, EnvironmentLockfile, Platform
 
 CONDA_INSTALLER_NAME = "micromamba"
 PACKAGING_TOOLS = (CONDA_INSTALLER_NAME, "pip", "uv")

@@ -12,14 +12,15 @@ from pathlib import Path
 
 from sage_cluster.config.environment import ANY_ENVIRONMENT_PATTERN
 from sage_cluster.context import ClusterContext
-from sage_cluster.environment.lock import Platform
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
 from sage_cluster.nodes.container import RUN_BASE64_SCRIPT_COMMAND
 from sage_cluster.nodes.program import ANSWER_PREFIX
 from sage_cluster.nodes.spec import RayNode
+from sage_cluster.provisioning.environments.lock import Platform
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.waiting import Deadline
 
+SCRIPT = files(__package__).joinpath("node.sh").read_bytes()
 UPLOAD_CHUNK_BYTES = 1 << 18
 PEAK_DISK_TO_PACKAGE_SIZE_RATIO = 5
 """The peak disk space of an installation, as a multiple of the size of its packages."""
@@ -35,7 +36,6 @@ class InstallationState:
 
     platform: Platform
     is_installed: bool
-    has_deployed_release: bool
     received_files: frozenset[str]
     free_bytes: int
 
@@ -65,14 +65,7 @@ class NodeEnvironment:
         free_space_match = re.fullmatch(r"(\d{1,20}) (\d{1,20})", node_info.get("free", ""))
         free_bytes = int(free_space_match[1]) * int(free_space_match[2]) if free_space_match else 0
         received_files = frozenset(node_info.get("received", "").split())
-        return InstallationState(
-            platform, "installed" in node_info, "deployed" in node_info, received_files, free_bytes
-        )
-
-    def query_release(self) -> str:
-        """Return the name of the package that is deployed in this environment, or "" if there is none."""
-        link_target = self._run_script_function("release", is_query=True).get("current", "")
-        return Path(link_target).name.partition("-")[2]  # without the number, which differs between nodes
+        return InstallationState(platform, "installed" in node_info, received_files, free_bytes)
 
     def install(self, digest_by_path: Mapping[Path, str], state: InstallationState) -> None:
         """Send the missing packages to the node, install them, and check that Ray can be imported.
@@ -126,7 +119,7 @@ class NodeEnvironment:
     def _run_script_function(
         self, function_name: str, *arguments: str, stdin: Iterable[bytes] = (), is_query: bool = False
     ) -> dict[str, str]:
-        node, base64_script = self._node, b64encode(files(__package__).joinpath("node.sh").read_bytes()).decode()
+        node, base64_script = self._node, b64encode(SCRIPT).decode()
         node_identity_checksum = zlib.crc32(f"{node.name} {node.spec['temp_dir']}".encode())
         argv = [
             "sh",

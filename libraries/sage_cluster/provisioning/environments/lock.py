@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import re
-from typing import Annotated, NamedTuple
+from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 from pydantic import BaseModel, Field
 
-from sage_cluster.deployment.platform import NodePlatform
 from sage_cluster.errors import NodeError
+
+if TYPE_CHECKING:
+    from sage_cluster.deployment.platform import NodePlatform
 
 CONDA_SUBDIR_BY_ARCH = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}
 TARGET_GLIBC_MINOR_VERSIONS = (28, 17)
@@ -50,6 +52,8 @@ class Platform(NamedTuple):
         return f"{self.machine}-glibc2.{self.glibc_minor}"
 
     def to_node_platform(self, python_version: str) -> NodePlatform:
+        from sage_cluster.deployment.platform import NodePlatform  # noqa: PLC0415 - every start imports this module
+
         return NodePlatform(python_version, "cp", self.machine, f"glibc 2.{self.glibc_minor}", ())
 
 

@@ -1,0 +1,1 @@
+"""Gives a node the environment and the release that the cluster's record names, before Ray starts there."""
