@@ -1,45 +1,61 @@
 """Simulated nodes behind the managers' requests. Their state is in files, so that it outlives a killed controller.
 
-The record, the marks and the release store are the nodes' real code. Ray, systemd and SSH are simulated.
+The record, the marks and deployments are the nodes' real code, in a home directory per node. Ray, systemd, SSH and the
+installation of Python are simulated. The package index has another patch release each time that it is asked.
 """
 
 import fcntl
 import json
 import os
+import re
 import shutil
-from contextlib import contextmanager, nullcontext
+from collections import defaultdict
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import count
+from pathlib import Path
 from types import SimpleNamespace
 from uuid import uuid4
 
-from sage_cluster.environment.node import NodeEnvironment
-
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.coordination import witnesses
-from sage_cluster.deployment.session import NodeDeployer
-from sage_cluster.errors import ConnectTimeoutError, NodeError
+from sage_cluster.errors import ConnectTimeoutError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import parse_answer
 from sage_cluster.on_node import main, member_mark, record, state_files, stop_mark
-from sage_cluster.on_node.deploy.store import MANIFEST_FILE_NAME, ReleaseStore
+from sage_cluster.on_node.deploy import deploy, export, install, inventory, store
+from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.provisioning.environments.lock import EnvironmentLockfile
+from sage_cluster.provisioning.environments.node import NodeEnvironment
+from sage_cluster.provisioning.environments.packages import PackageCache
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.supervision.service import HeadService
-from tests.support.projects import HERE
+from tests.support.simulated_sessions import REPLACEMENTS, SimulatedStream
 
 EXCHANGE = RayNodes.sync_shared_state
 SETTINGS = ("role", "cluster", "num_cpus", "env", "token_authentication")
+PLATFORM = {"machine": "x86_64", "libc": "glibc 2.36"}
 
 
 class SimulatedCluster:
-    """``on_request`` is called before and after each request. Nodes that are ``away`` raise their error."""
+    """``on_request`` is called before and after each request. Nodes that are ``away`` raise their error.
+
+    Nodes that are ``broken`` fail the check before a start. ``failing`` has pairs of a node and a Ray version, such as
+    "2.61", that crashes there. ``facts`` overrides a node's PLATFORM.
+    """
 
     def __init__(self, directory, monkeypatch):
         self.directory = directory
         self.on_request = lambda _name: None
         self.away = {}
         self.broken = set()
+        self.failing = set()
+        self.facts = defaultdict(dict)
         self.command_lines = []
+        self._patch_versions = count()
+        self._raylet = None  # on the node that handles the current request
         self._file = directory / "state.json"
         directory.mkdir()
         self._file.write_text(json.dumps({"ray": {}, "work": {}, "keys": {}, "service": {}}))
@@ -56,10 +72,20 @@ class SimulatedCluster:
             (SupervisorProcess, "await_running", lambda *_: None),
             (HeadService, "_deploy_supervisor", lambda *_: self._install("program")),
             (HeadService, "_check_head_reaches_nodes", lambda *_: self._install("checked")),
-            (NodeEnvironment, "query_release", lambda environment: self._query_release(environment._node)),
-            (NodeDeployer, "open_session", self._begin),
-            (NodeDeployer, "deploy", self._deploy),
-            (NodeDeployer, "rollback", self._rollback),
+            (PackageCache, "resolve_lockfile", self._resolve_lockfile),
+            (PackageCache, "fetch_files", lambda *_: {}),
+            (NodeEnvironment, "_run_script_function", lambda *arguments, **_: self._run_script(*arguments)),
+            (SshPool, "start_stream", self._start_stream),
+            *REPLACEMENTS,
+            (deploy, "environment_of", _find_environment),
+            (deploy, "query_python_info", self._query_python_info),
+            (export, "query_python_info", self._query_python_info),
+            (inventory, "find_session_processes", self._find_processes),
+            (deploy, "sync_file_system", lambda _: None),
+            (install, "check_imports", lambda *_, **__: None),
+            (store, "sync_file_system", lambda _: None),
+            (store, "list_process_pythonpaths", lambda: [self._raylet["pythonpath"]] if self._raylet else []),
+            (store, "find_session_processes", self._find_processes),
         ):
             monkeypatch.setattr(owner, name, replacement)
         monkeypatch.setenv("HOME", str(directory))
@@ -77,27 +103,52 @@ class SimulatedCluster:
         with self._state() as state:
             heads = {ray["session"] for ray in state["ray"].values() if ray["role"] == "head"}
             rays = {
-                name: {**{key: ray[key] for key in SETTINGS}, "joined": ray["session"] in heads}
+                name: {
+                    **{key: ray[key] for key in (*SETTINGS, "environment")},
+                    "release": _get_package_name(Path(ray["pythonpath"]).parent),
+                    "joined": ray["session"] in heads,
+                }
                 for name, ray in state["ray"].items()
             }
-        releases = {
-            home.name: ReleaseStore(str(home)).get_current_release() for home in self.directory.glob("releases/*")
-        }
+        homes = self.directory / "homes"
+        links = (*homes.glob("*/.sage/deploy/current"), *homes.glob("*/.sage/environments/*/deploy/current"))
+        releases = {str(link.relative_to(homes)): _get_package_name(link.readlink()) for link in links}
         return {**state, "ray": rays, "releases": releases}
 
+    def raylets(self):
+        with self._state() as state:
+            return state["ray"]
+
     def running(self):
-        return set(self.state()["ray"])
+        return set(self.raylets())
+
+    def sage_home(self, name, environment=""):
+        home = self.directory / "homes" / name / ".sage"
+        return home / "environments" / environment if environment else home
+
+    def installed(self, name):
+        """The names of a node's managed environments."""
+        return {path.parent.name for path in self.sage_home(name).glob("environments/*/.complete")}
 
     def crash(self, name):
         with self._state() as state:
             del state["ray"][name]
+
+    def restart_from_links(self):
+        """Restart the raylets as release 0.4.0 does: with each node's current release, and without recording that."""
+        session = uuid4().hex
+        with self._state() as state:
+            for name, ray in state["ray"].items():
+                site = (self.sage_home(name, ray["environment"]) / "deploy/current/site").resolve()
+                ray.update(session=session, node_id=uuid4().hex, pythonpath=str(site))
 
     def reinstall(self, *names):
         with self._state() as state:
             for name in names:
                 for part in state.values():
                     part.pop(name, None)
-                shutil.rmtree(self.directory / "homes" / name)
+                with suppress(FileNotFoundError):
+                    shutil.rmtree(self.directory / "homes" / name)
 
     def unplug(self, name):
         self.crash(name)
@@ -108,87 +159,127 @@ class SimulatedCluster:
         with self._file.open("r+") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
             self.on_request(f"before {request}")
-            state = json.load(file)
+            state = json.loads(before := file.read())
             yield state
-            self._file.write_text(json.dumps(state))
+            if (after := json.dumps(state)) != before:
+                self._file.write_text(after)
             self.on_request(f"after {request}")
 
-    def _call(self, node, command, spec, *_, **__):
-        if node.name in self.away:
-            raise self.away[node.name]("it does not answer", where=node.name)
+    @contextmanager
+    def _request(self, name, host, request):
+        with self._state(request) as state:
+            state_files.STATE_ROOT, self._raylet = str(self.directory / "homes" / host), state["ray"].get(name)
+            yield state
+
+    def _connect(self, name):
+        if name in self.away:
+            raise self.away[name]("it does not answer", where=name)
+
+    def _deliver(self, host, spec):
+        """Return a request as the node receives it, with the node's own home directory."""
+        self._connect(spec["name"])
         self.command_lines.append({**spec, "env": {}})
+        home = self.directory / "homes" / host / spec["sage_home"].lstrip("~/")
+        return json.loads(json.dumps({**spec, "former_temp_dir": "", "sage_home": str(home)}))
+
+    def _call(self, node, command, spec, *_, **__):
+        spec = self._deliver(node.target.host, spec)
         is_release = bool(spec.get("lease")) and not spec["lease"]["seconds"]
-        with self._state("release" if is_release else command.__name__) as state:
-            state_files.STATE_ROOT = str(self.directory / "homes" / node.target.host)
-            simulate = getattr(_Node(state, self.broken), command.__name__)
-            answer = main.handle_request(simulate, json.loads(json.dumps({**spec, "former_temp_dir": ""})))
+        with self._request(node.name, node.target.host, "release" if is_release else command.__name__) as state:
+            answer = main.handle_request(getattr(_Node(state, self.broken, self.failing), command.__name__), spec)
         return parse_answer(command, json.dumps(answer), node.name)
 
     def _install(self, part):
         with self._state(part) as state:
             state["service"][part] = True
 
-    def _query_release(self, node):
-        with self._state("release"):
-            if node.name in self.away:
-                raise self.away[node.name]("it is away", where=node.name)
-            store = self._store(node)
-            if not (release := store.get_current_release()):
-                return ""
-            (manifest,) = self.directory.glob(f"releases/{node.name}/*/releases/{release}/{MANIFEST_FILE_NAME}")
-            return json.loads(manifest.read_text())["name"]
+    def _start_stream(self, target, command_line, _):
+        function, spec, nonce = command_line
+        request = partial(self._request, spec["name"], target.host, function.__name__)
+        return SimulatedStream(function, self._deliver(target.host, spec), nonce, request)
 
-    def _store(self, node):
-        return ReleaseStore(str(self.directory / "releases" / node.name))
+    def _find_processes(self, _):
+        ray = self._raylet
+        return [SimpleNamespace(role="raylet", environ=[f"PYTHONPATH={ray['pythonpath']}"])] if ray else []
 
-    def _begin(self, node, **_):
-        with self._state("facts"):
-            state_files.STATE_ROOT = str(self.directory / "homes" / node.target.host)
-            if refusal := main.handle_request(lambda _: {}, node.spec):
-                raise NodeError(refusal["problem"], where=node.name)
-            facts = {**vars(HERE), "installed": [("ray", "2.61.0")]}
-        session = nullcontext(node)
-        session.wait_for_python_info = lambda: facts
-        return session
+    def _query_python_info(self, environment):
+        python, ray = re.findall(r"\d+\.\d+\.\d+", environment.name) or ("3.11.7", "2.61.0")
+        platform = PLATFORM | self.facts[environment.node]
+        return {"python": python, "implementation": "cp", "installed": [("ray", ray)], **platform}
 
-    def _deploy(self, node, package, **_):
-        with self._state("deploy"):
-            store, name = self._store(node), package.imports[0]
-            if not store.get_current_release().endswith(name):
-                (release := store.get_next_release_path(name)).mkdir(parents=True)
-                (release / MANIFEST_FILE_NAME).write_text(json.dumps({"name": package.name}))
-                store.set_current_release(release.name)
-        return {}
+    def _resolve_lockfile(self, python, ray, _):
+        python, ray = (one if one.count(".") == 2 else f"{one}.{next(self._patch_versions)}" for one in (python, ray))
+        return EnvironmentLockfile(python=python, ray=ray, conda={}, wheels={})
 
-    def _rollback(self, node, operation_id, **_):
-        with self._state("rollback"):
-            store = self._store(node)
-            store.set_current_release(store.get_previous_release(store.get_release_to_undo(operation_id)))
-        return {}
+    def _run_script(self, environment, function, *arguments):
+        """Imitate the functions of node.sh."""
+        name, host = environment._node.name, environment._node.target.host
+        self._connect(name)
+        with self._request(name, host, function):
+            prefix, answer = self.sage_home(host, environment._name), PLATFORM | self.facts[name]
+            if function == "install":
+                prefix.mkdir(parents=True, exist_ok=True)
+                (prefix / ".complete").touch()
+            if (prefix / ".complete").exists():
+                answer["installed"] = answer["machine"]
+                if function == "activate":
+                    kept = {environment._name, *arguments, self._raylet and self._raylet["environment"]}
+                    for unused in self.installed(host) - kept:
+                        shutil.rmtree(self.sage_home(host, unused))
+        return answer
+
+
+def get_ray_version(environment):
+    """Return a version such as "2.61" from an environment's name, or "" for the nodes' own Ray."""
+    return environment.partition("ray")[2][:4]
+
+
+def _get_package_name(release_directory):
+    return release_directory.name.partition("-")[2]
+
+
+def _find_environment(spec):
+    name = spec.get("environment", "")
+    if name and not Path(spec["sage_home"], ".complete").exists():
+        raise CannotError(f"{name} is not installed here")
+    return SimpleNamespace(name=name, node=spec["name"], python="python", environ={})
 
 
 class _Node:
     """One method for each function of `sage_cluster.on_node`."""
 
     exchange = staticmethod(record.exchange)
+    inventory = staticmethod(inventory.inventory)
 
-    def __init__(self, state, broken):
-        self._state, self._rays, self._broken = state, state["ray"], broken
+    def __init__(self, state, broken, failing):
+        self._state, self._rays, self._broken, self._failing = state, state["ray"], broken, failing
 
     def plan_start(self, spec):
         ray = self._rays.get(spec["name"])
         stays = bool(ray) and not spec["fence"] and spec["session"] in ("", ray["session"])
         if not stays and spec["name"] in self._broken:
             raise CannotError("its Ray is another release")
+        if not stays:
+            _find_environment(spec)
         return {"already_running": stays, "address": spec["name"], "ends": [], "command": [] if stays else ["ray"]}
 
     def start(self, spec):
         stop_mark.check_not_stopped_since_request(spec)
         member_mark.write_member_marker(spec)
         if not (stays := self.plan_start(spec)["already_running"]):
+            if (spec["name"], get_ray_version(environment := spec.get("environment", ""))) in self._failing:
+                raise CannotError("Ray crashed")
+            pythonpath = build_release_environ(spec["sage_home"], {}, spec.get("release")).get("PYTHONPATH", "")
             ids = {"node_id": uuid4().hex, "session": spec["session"] or uuid4().hex}
             place = {"address": spec["name"], "gcs_address": f"{spec['cluster']}:1", "ports": []}
-            self._rays[spec["name"]] = {**ids, **place, **{key: spec[key] for key in (*SETTINGS, "fingerprint")}}
+            settings = {key: spec[key] for key in (*SETTINGS, "fingerprint")}
+            self._rays[spec["name"]] = {
+                **ids,
+                **place,
+                **settings,
+                "environment": environment,
+                "pythonpath": pythonpath,
+            }
         return {**self._rays[spec["name"]], "already_running": stays, "cleared": [], "command": [], "raylet_pid": 1}
 
     def start_head(self, spec):
@@ -209,6 +300,7 @@ class _Node:
             "processes": [{"role": "raylet", "pid": 1, "start": 1, "state": "S"}] if ray else [],
             "raylet": ray and {**ray, "pid": 1, "state": "S"},
             "fingerprint": ray["fingerprint"] if ray else "",
+            "code": self.inventory(spec),
             "gcs_running": is_head,
             "health": "ok",
             "ports": [],

@@ -1,17 +1,10 @@
 """Upgrades of a managed environment on simulated nodes."""
 
-from collections import defaultdict
-from itertools import count
 
 import pytest
-from sage_cluster.environment.lock import EnvironmentLockfile
-from sage_cluster.environment.node import NodeEnvironment
-from sage_cluster.environment.packages import PackageCache
 
-from sage_cluster.deployment.session import NodeDeployer
 from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.errors import ConfigError
-from sage_cluster.on_node.errors import CannotError
 from tests.support import simulated_cluster
 from tests.support.wheels import make_wheel
 
@@ -20,63 +13,20 @@ FILE = OWN + "cluster: {python_version: 3.10, ray_version: 2.55}\n"
 
 
 class Nodes(simulated_cluster.SimulatedCluster):
-    """The index has another patch release each time that it is asked for the newest."""
-
-    def __init__(self, directory, monkeypatch):
-        super().__init__(directory, monkeypatch)
-        self.installed, self.facts, self.started, self.failing = defaultdict(set), defaultdict(dict), {}, set()
-        self.releases = {}
-        patches, start = count(), simulated_cluster._Node.start
-
-        def lock(_, python, ray, __):
-            python, ray = (one if one.count(".") == 2 else f"{one}.{next(patches)}" for one in (python, ray))
-            return EnvironmentLockfile(python=python, ray=ray, conda={}, wheels={})
-
-        def run(environment, function, *_, **__):
-            node, name = environment._node.name, environment._name
-            self.installed[node] |= {name} if function == "install" else set()
-            facts = {"machine": "x86_64", "libc": "glibc 2.36", **self.facts[node], **self.facts[node, name]}
-            facts |= {"deployed": "yes"} if (node, name) in self.releases else {}
-            return facts | ({"installed": facts["machine"]} if name in self.installed[node] else {})
-
-        def start_in_environment(node, spec):
-            name = spec.get("environment", "")
-            if name not in {"", *self.installed[spec["name"]]} or (spec["name"], release(name)) in self.failing:
-                raise CannotError("Ray crashed")
-            if not (answer := start(node, spec))["already_running"]:
-                self.started[spec["name"]] = name
-            return answer
-
-        def deploy(_, node, package, **__):
-            self.releases[node.name, node.spec.get("environment", "")] = package.name
-            return {}
-
-        monkeypatch.setattr(NodeDeployer, "deploy", deploy)
-        monkeypatch.setattr(
-            NodeEnvironment, "query_release", lambda one: self.releases.get((one._node.name, one._name), "")
-        )
-        monkeypatch.setattr(WheelCache, "fetch_dependencies", lambda *_: [])
-        monkeypatch.setattr(PackageCache, "resolve_lockfile", lock)
-        monkeypatch.setattr(PackageCache, "fetch_files", lambda *_: {})
-        monkeypatch.setattr(NodeEnvironment, "_run_script_function", run)
-        monkeypatch.setattr(simulated_cluster._Node, "start", start_in_environment)
-
     def projects(self):
         """The name of the project that each running node has in its environment."""
-        return {node: self.releases.get((node, self.started[node]), "").partition("-")[0] for node in self.running()}
+        return {node: ray["release"].partition("-")[0] for node, ray in self.state()["ray"].items()}
 
     def release(self):
         """The release of Ray in the one environment that runs."""
-        (name,) = {self.started[node] for node in self.running()}
-        return release(name)
-
-
-def release(name):
-    return name.partition("ray")[2][:4]
+        (name,) = {ray["environment"] for ray in self.raylets().values()}
+        return simulated_cluster.get_ray_version(name)
 
 
 @pytest.fixture
 def nodes(tmp_path, monkeypatch):
+    dill = make_wheel(tmp_path, {"dill.py": b""}, name="dill")
+    monkeypatch.setattr(WheelCache, "fetch_dependencies", lambda *_, **__: [dill])
     return Nodes(tmp_path / "nodes", monkeypatch)
 
 
@@ -95,7 +45,7 @@ def test_a_colleague_with_an_old_file_adds_a_worker_with_the_same_files(nodes, c
     nodes.facts["c"] = {"machine": "aarch64"}
     assert colleague.scale_cluster("add", "c").success
     assert colleague.restart_cluster().success
-    assert (nodes.release(), len(nodes.installed["c"])) == ("2.61", 1)
+    assert (nodes.release(), len(nodes.installed("c"))) == ("2.61", 1)
 
 
 @pytest.mark.parametrize("action", ["start", "restart"])
@@ -110,7 +60,7 @@ def test_only_a_new_session_of_the_whole_cluster_switches(nodes, cluster):
     assert "the cluster uses Python 3.10" in str(cluster.start_cluster().nodes[0].details["warnings"])
     assert cluster.restart_cluster(rolling=True).success
     assert "install Python 3.10" in cluster.restart_cluster(dry_run=True).nodes[1].details["steps"][0]
-    assert (nodes.release(), len(nodes.installed["a"])) == ("2.55", 1)
+    assert (nodes.release(), len(nodes.installed("a"))) == ("2.55", 1)
     assert cluster.stop_cluster().success
     assert cluster.start_cluster().success
     assert nodes.release() == "2.61"
@@ -142,7 +92,7 @@ def test_an_upgrade_that_was_interrupted_after_its_switch_is_still_undone(nodes,
 def test_an_unsupported_worker_is_named_and_can_be_left_behind(nodes, cluster, facts):
     nodes.facts["b"] = facts
     assert next(iter(facts.values())) in cluster.restart_cluster().error
-    assert (nodes.release(), len(nodes.installed["b"])) == ("2.55", 1)
+    assert (nodes.release(), len(nodes.installed("b"))) == ("2.55", 1)
     assert [node.name for node in cluster.restart_cluster(check=False).failed] == ["b"]
     assert nodes.release() == "2.61"
 
@@ -153,6 +103,7 @@ def shop(request, nodes, tmp_path):
     cluster = nodes.operator("me", request.param + "deploy: {requirements: [dill]}\n")
     assert cluster.start_cluster().success
     assert cluster.deployment.deploy(project=make_wheel(tmp_path, name="shop")).success
+    assert cluster.restart_cluster().success
     cluster.config.save_config(
         {**cluster.config.load_config(), "cluster": {"python_version": "3.10", "ray_version": "2.61"}}
     )
@@ -174,18 +125,21 @@ def test_deployed_code_reaches_each_new_environment_and_node(nodes, shop, change
 
 
 @pytest.mark.parametrize("change", CHANGES)
-def test_nothing_is_stopped_or_added_if_the_deployed_code_cannot_be_built(nodes, shop, change, tmp_path):
+def test_deployed_code_is_copied_if_its_source_is_gone(nodes, shop, change, tmp_path):
     next(tmp_path.glob("shop-*.whl")).unlink()
-    before = nodes.state()["ray"], dict(nodes.started)
-    assert "would be missing" in CHANGES[change](shop).message
-    assert (nodes.state()["ray"], nodes.started) == before
+    assert CHANGES[change](shop).message == ""
+    assert set(nodes.projects().values()) == {"shop"}
 
 
-def test_a_new_worker_keeps_the_code_that_it_has_if_that_cannot_be_built(nodes, shop, tmp_path):
+@pytest.mark.parametrize("change", CHANGES)
+def test_nothing_is_stopped_or_added_if_the_code_can_be_neither_built_nor_copied(nodes, shop, change, tmp_path):
     next(tmp_path.glob("shop-*.whl")).unlink()
-    nodes.releases["c", nodes.started["head"]] = nodes.releases["head", nodes.started["head"]]
-    assert shop.scale_cluster("add", "c").message == ""
-    assert nodes.projects()["c"] == "shop"
+    for blob in nodes.directory.glob("homes/**/blobs/*"):
+        blob.unlink()
+        blob.write_text("damaged")
+    before = nodes.raylets()
+    assert "cannot get the release shop" in CHANGES[change](shop).message
+    assert nodes.raylets() == before
 
 
 def test_a_project_that_was_configured_since_replaces_the_deployed_one(nodes, shop, tmp_path):
