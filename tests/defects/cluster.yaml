@@ -103,14 +103,14 @@
   subtle: true
 - name: a restart stops all workers though the head does not answer
   file: cluster_manager.py
-  find: self.head.check_restart(nodes=check)
-  put: pass
+  find: "environment_rollout.check_restart()"
+  put: "pass"
   harm: The head cannot be restarted, and every job has lost its workers.
   caught_by: command-line / No Worker Is Removed While The Head Is Unreachable
 - name: a restart of workers starts those too that it did not stop
   file: worker_manager.py
-  find: "self._start_and_mark_wanted(get_nodes_without_failure(), False)"
-  put: "self._start_and_mark_wanted(nodes, False)"
+  find: "get_nodes_without_failure(), False, StartKind"
+  put: "nodes, False, StartKind"
   harm: A worker that was left alone, since it would not start again, is reported as restarted.
   caught_by: upgrade / Worker With A Newer Ray Than The Head Is Not Restarted
   subtle: true

@@ -1,8 +1,8 @@
 # What is sent to the nodes, and when they switch to it.
 - name: a release is not tried
   file: on_node/deploy/deploy.py
-  find: "        install.check_imports(release_dir, manifest, environment, spec[\"timeout\"])\n        install.write_manifest"
-  put: "        install.write_manifest"
+  find: "install.check_imports(release_dir,"
+  put: "(release_dir,"
   harm: A node switches to a project that cannot be imported there.
   caught_by: deployment / Node Keeps Its Old Release If Deployment Fails
 - name: a full disk is noticed half-way
@@ -21,8 +21,8 @@
   subtle: true
 - name: deploy does not wait for another operation
   file: deployment_manager.py
-  find: 'project, dry_run), wait=wait, '
-  put: 'project, dry_run), '
+  find: "deploy, wait=wait, "
+  put: "deploy, "
   harm: '`sage-cluster deploy --wait 60` refuses at once while another operation runs.'
   caught_by: configuration / Every Operation Supports The Wait Option
 - name: secrets whose names have capitals are packaged
@@ -75,15 +75,15 @@
   caught_by: deployment / Rollback Restores The Previous Release
   subtle: true
 - name: a node with another Ray gets the project too
-  file: deployment_manager.py
-  find: "                if not isinstance(head_open_result, SageError):\n                    check_versions_match_head(node.name, node_platform, head.name, head_open_result[1])\n"
-  put: ""
+  file: provisioning/deploying.py
+  find: "if not isinstance(head_open_result, SageError):"
+  put: "if False:"
   harm: The deployment succeeds on a node that can never join.
   caught_by: deployment / Deployment Uses Each Node's Own Settings
 - name: a running Ray changes its release with each deployment
   file: on_node/deploy/environ.py
-  find: "(Path(sage_home).expanduser() / DEPLOY_DIR_NAME / CURRENT_LINK_NAME).resolve()"
-  put: "Path(sage_home).expanduser() / DEPLOY_DIR_NAME / CURRENT_LINK_NAME"
+  find: "os.path.realpath(f\"{get_deploy_dir(sage_home)}/{link}\")"
+  put: "f\"{get_deploy_dir(sage_home)}/{CURRENT_LINK_NAME}\""
   harm: Tasks that begin after a deployment run another code than the job that sent them.
   caught_by: deployment / The Project Is Deployed To A New Worker Before The Worker Joins
   subtle: true
@@ -108,7 +108,7 @@
   harm: Nodes switch to a release whose command ends with a traceback.
   caught_by: deployment / A Damaged Archive Is Refused
 - name: every node gets the package that suits the head
-  file: deployment_manager.py
+  file: provisioning/deploying.py
   find: "package = package_or_error_by_platform[node_platform]"
   put: "package = package_or_error_by_platform[node_platform if isinstance(head_open_result, SageError) else head_open_result[1]]"
   harm: A node that lacks what is installed on the head does not get it.
@@ -129,16 +129,16 @@
   caught_by: deployment / Rollback Restores The Previous Release
   subtle: true
 - name: after a partial rollback the nodes that did go back are named to try again
-  file: deployment_manager.py
-  find: "failed_names = [node.name for node in results if not node.success]"
-  put: "failed_names = [node.name for node in results if node.success]"
+  file: provisioning/rollback.py
+  find: "for result in results if not result.success]"
+  put: "for result in results if result.success]"
   harm: Who follows the advice takes the sound nodes back by one release more, and leaves the failed one.
   caught_by: deployment / Node Keeps Its Old Release If Deployment Fails
   subtle: true
 - name: a deployment to one named worker goes to the head as well
-  file: deployment_manager.py
-  find: "nodes,\n                deploy_to_node,"
-  put: "list(nodes_to_connect.values()),\n                deploy_to_node,"
+  file: provisioning/deploying.py
+  find: "ready = [node for node in nodes if node.name not in results]"
+  put: "ready = nodes = list({node.name: node for node in (releases.nodes[0], *nodes)}.values())"
   harm: Who tries a release on one worker first has it on the head too, where the next restart takes it.
   caught_by: deployment / Full Disk On One Node Does Not Block The Others
   subtle: true

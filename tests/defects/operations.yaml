@@ -7,8 +7,8 @@
   caught_by: scaling / Scaling During Another Operation Requires The Wait Option
 - name: the journal has no results
   file: operations/operations.py
-  find: "            if is_outermost:\n                self.journal.record(\"result\", **result.to_dict())"
-  put: "            if not is_outermost:\n                self.journal.record(\"result\", **result.to_dict())"
+  find: "            if is_outermost:\n"
+  put: "            if not is_outermost:\n"
   harm: Afterwards it is unknown what an operation did.
   caught_by: lifecycle / Stopping A Stopped Cluster Succeeds
   subtle: true

@@ -23,13 +23,14 @@ def make_wheel(
     record: str | None = None,
     links: tuple[str, ...] = (),
     compression: int = zipfile.ZIP_DEFLATED,
+    tag: str = "py3-none-any",
 ) -> Path:
     """A wheel as a build tool makes it; ``record`` replaces the true RECORD."""
     info = f"{name}-{version}.dist-info"
     head = f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n"
     metadata = head + "".join(f"Requires-Dist: {one}\n" for one in requires)
-    tag = b"Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
-    members = {**files, f"{info}/METADATA": metadata.encode(), f"{info}/WHEEL": tag}
+    tags = f"Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: {tag}\n".encode()
+    members = {**files, f"{info}/METADATA": metadata.encode(), f"{info}/WHEEL": tags}
     if entry_points:
         members[f"{info}/entry_points.txt"] = entry_points
     rows = []
@@ -39,7 +40,7 @@ def make_wheel(
     rows.append(f"{info}/RECORD,,")
     members[f"{info}/RECORD"] = ("\n".join(rows) if record is None else record).encode()
     directory.mkdir(parents=True, exist_ok=True)
-    wheel = directory / f"{name}-{version}-py3-none-any.whl"
+    wheel = directory / f"{name}-{version}-{tag}.whl"
     with zipfile.ZipFile(wheel, "w", compression) as archive:
         for path, data in members.items():
             one = zipfile.ZipInfo(path)

@@ -140,7 +140,7 @@ class _Port:
 
 
 def _format_pin(name: str, requirement: Requirement, source_version: str | None) -> str:
-    if source_version and requirement.specifier.contains(source_version, prereleases=True):
+    if source_version and requirement.specifier.contains(Version(source_version), prereleases=True):
         return f"{name}=={Version(source_version)}"
     if not re.fullmatch(r"[\w.*+!<>=~,]*", str(requirement.specifier)):  # "===" accepts any text
         raise ValueError(str(requirement))

@@ -25,6 +25,8 @@ from sage_cluster.on_node import start as on_start
 from sage_cluster.on_node import stop as on_stop
 from sage_cluster.on_node.authentication import client_environ
 from sage_cluster.on_node.deploy.deploy import deploy, rollback
+from sage_cluster.on_node.deploy.export import export
+from sage_cluster.on_node.deploy.inventory import inventory
 from sage_cluster.on_node.main import handle_json_request, handle_request
 from sage_cluster.on_node.shell_environ import export_environ
 from sage_cluster.on_node.watch import watch
@@ -53,6 +55,8 @@ COMMANDS = [
     watch,
     deploy,
     rollback,
+    export,
+    inventory,
 ]
 
 
@@ -219,6 +223,7 @@ def test_the_program_knows_every_command(tmp_path: Path) -> None:
 def test_the_program_stops_and_probes_like_the_functions(tmp_path: Path) -> None:
     make_session(tmp_path, SESSION)
     spec = {"name": "w", "temp_dir": str(tmp_path), "grace": 1, "keep_logs": 1, "log_dir": "", "versions": False}
+    spec["sage_home"] = str(tmp_path)
     assert json.loads(run_program(on_stop.stop, spec).stdout.removeprefix(ANSWER_PREFIX))["sessions_removed"] == [
         SESSION
     ]

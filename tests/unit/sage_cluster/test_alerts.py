@@ -12,6 +12,8 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.on_node.http_get import http_get
+from sage_cluster.provisioning.release_record import Assignment, Release, ReleaseRecord
+from sage_cluster.provisioning.releases import ReleaseTracker
 from sage_cluster.supervision.alerts import AlertDispatcher
 from sage_cluster.supervision.event_command import EventCommandRunner
 from sage_cluster.supervision.metrics import MetricsExporter
@@ -109,6 +111,16 @@ def test_metrics_are_served_while_a_port_is_configured(context, leadership):
     metrics.serve("127.0.0.1", None)
     with pytest.raises(ConnectionRefusedError):
         http_get("127.0.0.1", port, "/metrics", 10)
+
+
+def test_metrics_name_the_releases_and_a_node_with_other_code(context, leadership, monkeypatch):
+    monkeypatch.setattr(ReleaseTracker, "record", ReleaseRecord(*(Assignment(Release((name,))) for name in "21")))
+    metrics = MetricsExporter(context, leadership)
+    metrics.node_records = [SimpleNamespace(name=name, heartbeat={"release": run}) for name, run in ("a1", "b2")]
+    found = {each.name: [(*one.labels.values(), one.value) for one in each.samples] for each in metrics.collect()}
+    assert found["sage_cluster_release_info"] == [("1", "2", 1)]
+    assert found["sage_cluster_node_release_differs"] == [("a", "1", 0), ("b", "2", 1)]
+    assert found["sage_cluster_restart_pending"] == [(1,)]
 
 
 def test_a_port_in_use_is_reported_once(context, leadership):

@@ -87,7 +87,7 @@ def test_who_tries_a_rollback_again_is_told_to_name_the_nodes_that_failed(
     def rollback(_: NodeDeployer, node: RayNode, **__: Any) -> dict[str, Any]:
         if node.name == "localhost":
             raise NodeError("the disk is full", where=node.name)
-        return {}
+        return {"release": "0001-hello"}
 
     monkeypatch.setattr(NodeDeployer, "rollback", rollback)
     result = DeploymentManager(ConfigManager(config)).rollback()

@@ -114,13 +114,6 @@ def test_a_tool_runs_after_the_prefix_and_a_lab_without_one_is_told(monkeypatch)
         tools.run_tool(["false"], {}, "fetch", "")
 
 
-def test_the_deployed_release_is_named_without_its_number(tmp_path):
-    assert environment(tmp_path, "").query_release() == ""
-    (tmp_path / "my home/deploy").mkdir(parents=True)
-    (tmp_path / "my home/deploy/current").symlink_to("releases/0007-shop-1.0-abcd")
-    assert (environment(tmp_path, "").query_release(), environment(tmp_path).query_release()) == ("shop-1.0-abcd", "")
-
-
 @pytest.mark.parametrize("name", ["../a.conda", "noarch/../a.conda", "https://example.org/a.conda", "noarch/-a.conda"])
 def test_a_lock_from_a_node_names_only_files_of_the_channel(name):
     with pytest.raises(ValueError, match="pattern"):

@@ -1,6 +1,5 @@
 """Upgrades of a managed environment on simulated nodes."""
 
-
 import pytest
 
 from sage_cluster.deployment.wheel_cache import WheelCache

@@ -24,6 +24,7 @@ from tests.support.waiting import wait_for
 def spec(temp_dir: Path, port: int, **more: object) -> dict[str, Any]:
     return {
         "temp_dir": str(temp_dir),
+        "sage_home": str(temp_dir),
         "head_port": free_port(),
         "dashboard": True,
         "dashboard_port": port,

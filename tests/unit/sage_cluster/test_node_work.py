@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from sage_cluster import parallel
 from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -17,7 +18,6 @@ from sage_cluster.errors import DefectError, NodeError, RayStartError, SageError
 from sage_cluster.nodes.spec import RayNode, get_worker_nodes
 from sage_cluster.parallel import run_on_nodes, start_with_retry
 from sage_cluster.ssh.pool import map_in_parallel
-from sage_cluster.steps import parallel
 
 CONFIG = Config.model_validate({"head": {"host": "head"}, "workers_ssh_hosts": "w0,w1,w2,w3,w4,w5"})
 NODES = get_worker_nodes(CONFIG)

@@ -48,7 +48,7 @@ class Cluster:
         self.most_away = max(self.most_away, len(NAMES) - len(self.alive))
         return {"drained": True}
 
-    def start(self, nodes: list[RayNode]) -> tuple[NodeResult, ...]:
+    def start(self, nodes: list[RayNode], **_: object) -> tuple[NodeResult, ...]:
         (node,) = nodes
         self.probe_running_head()
         self.did.append(f"start {node.name}")

@@ -75,7 +75,7 @@ def test_the_package_names_every_dependency_that_the_managers_import():
         *sys.stdlib_module_names,
     }
     owners = packages_distributions()
-    # Only a subprocess of an installation imports rattler, and a supervisor installs nothing.
+    # Only a subprocess of an installation imports rattler.
     assert graph.find_modules_that_directly_import("rattler") == {"sage_cluster.provisioning.environments.conda"}
     assert not graph.find_modules_that_directly_import("sage_cluster.provisioning.environments.conda")
     program = "import sys, sage_cluster.deployment_manager; sys.exit('poetry' in sys.modules)"
