@@ -33,6 +33,7 @@ from benchmarks.command_starts import measure_cli_startup
 from benchmarks.controller.campaign import run_fault_rounds
 from benchmarks.errors import BenchmarkError
 from benchmarks.full_machines import MACHINE_COUNTS, measure_machine_boots
+from benchmarks.other_checkout import compare_with_checkout
 from benchmarks.power_on import measure_power_cut_recovery
 from benchmarks.repair import measure_repair
 from benchmarks.run import BENCHMARK_NAMES, run_benchmark_suite
@@ -110,9 +111,10 @@ def simultaneous_starts_command(lab: str, workers: int, repeat: int) -> None:
 @main.command("repair")
 @lab_option
 @repeat_option
-def repair_command(lab: str, repeat: int) -> None:
+@click.option("--against", type=click.Path(path_type=Path, exists=True), help="Compare with this checkout, starts too.")
+def repair_command(lab: str, repeat: int, against: Path | None) -> None:
     """Compare the supervisor's repair of a killed raylet with a plain `ray start`."""
-    _print_json(measure_repair(lab, repeat))
+    _print_json(compare_with_checkout(lab, against, repeat) if against else measure_repair(lab, repeat))
 
 
 @main.command("status")

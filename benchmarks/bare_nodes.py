@@ -19,9 +19,9 @@ from benchmarks.samples import format_ratio, measure_call, order_variants_for_ro
 from benchmarks.start import MANAGER_VARIANT, ClusterStarter
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.config.schema import Config, DeployConfig
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.provisioning.environments.lock import Platform
 from sage_cluster.provisioning.environments.packages import PackageCache
-from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_lab import Lab
 
 MANUAL_VARIANT = "by hand"

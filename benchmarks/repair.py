@@ -60,7 +60,7 @@ def measure_repair(lab_name: str, repeat: int) -> dict[str, Any]:
                             measure_call(
                                 variant,
                                 round_index,
-                                partial(_run_until_node_rejoins, lab, manager, trigger_rejoin, old_node_ids),
+                                partial(run_until_node_rejoins, lab, manager, trigger_rejoin, old_node_ids),
                                 lab_name,
                             )
                         )
@@ -70,7 +70,7 @@ def measure_repair(lab_name: str, repeat: int) -> dict[str, Any]:
     return {"workers": WORKER_COUNT, "samples": [sample.to_dict() for sample in samples]}
 
 
-def _run_until_node_rejoins(
+def run_until_node_rejoins(
     lab: Lab, manager: ClusterManager, trigger_rejoin: Callable[[], Future[Any]], old_node_ids: set[str]
 ) -> dict[str, Any]:
     address, port = lab.node("head").cluster_address, manager.config.load().head.dashboard_port
