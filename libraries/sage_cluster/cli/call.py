@@ -78,7 +78,7 @@ class CliInvocation:
         )
 
 
-class SecondsParamType(click.ParamType[float]):
+class SecondsParamType(click.ParamType):  # type: ignore[type-arg]  # it is not generic in click 8.3
     """A non-negative number of seconds. Rejects "nan" and "inf", which `float` would accept."""
 
     name = "seconds"

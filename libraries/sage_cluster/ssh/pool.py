@@ -11,7 +11,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Self, TypeVar
 
-from tenacity import Retrying, retry_if_exception_type, stop_after_attempt, stop_after_delay, wait_exponential_jitter
+from tenacity import (
+    Retrying,
+    retry_if_exception_type,
+    stop_after_attempt,
+    stop_after_delay,
+    wait_exponential,
+    wait_random,
+)
 
 from sage_cluster.config.schema import SshConfig
 from sage_cluster.errors import ConnectionLostError, DefectError, SageError, SshError, StaleConnectionError
@@ -23,6 +30,7 @@ from sage_cluster.waiting import join_threads
 
 INITIAL_BACKOFF_SECONDS = 0.2
 MAX_BACKOFF_SECONDS = 3.0
+JITTER_SECONDS = 1.0
 MAX_PARALLEL_HANDSHAKES = 50
 """Maximum parallel handshakes. They share the CPU, so a thousand at once would all miss their deadlines."""
 HANDSHAKE_SLOT_EXPIRY_SECONDS = 2.0
@@ -127,10 +135,12 @@ class SshPool:
 
     def _connect_with_retries(self, target: Target, attempt: _ConnectionAttempt) -> SshConnection:
         settings = self._get_settings()
+        # wait_exponential_jitter names its arguments differently within the allowed versions of tenacity.
+        backoff = wait_exponential(multiplier=INITIAL_BACKOFF_SECONDS, max=MAX_BACKOFF_SECONDS - JITTER_SECONDS)
         call_with_retries = Retrying(
             retry=retry_if_exception_type(ConnectionLostError),
             stop=stop_after_attempt(1 + settings.retries) | stop_after_delay(settings.connect_timeout),
-            wait=wait_exponential_jitter(multiplier=INITIAL_BACKOFF_SECONDS, max=MAX_BACKOFF_SECONDS),
+            wait=backoff + wait_random(0, JITTER_SECONDS),
             reraise=True,
         )
         handshake_semaphore = self._slots_for_failed_nodes if attempt.error else self._handshake_slots
