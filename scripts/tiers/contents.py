@@ -71,7 +71,11 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
 
     old_releases = ("*/test_*upgrade.py", "*/test_head_directory.py", "*/test_launcher.py")
     steps_by_slice: dict[str, tuple[Step, ...]] = {
-        "releases": (integration("releases", *old_releases), suite("track-record")),
+        "releases": (
+            integration("releases", *old_releases),
+            suite("track-record"),
+            Step("oldest", ("scripts/oldest.sh",)),
+        ),
         "serve": (suite("applications", "batch"),),
         "supervisor": (
             integration("supervisor", "sage_cluster/test_supervisor*.py", "*/test_keep_workers.py"),
