@@ -62,8 +62,8 @@
   subtle: true
 - name: a project that hangs when it is imported holds the node for ever
   file: on_node/deploy/install.py
-  find: "result = run(argv, {**environment.environ, \"PYTHONPATH\": pythonpath}, timeout)"
-  put: "result = run(argv, {**environment.environ, \"PYTHONPATH\": pythonpath}, 1e6)"
+  find: "result = run(argv, {**environment.environ, \"PYTHONPATH\": pythonpath}, timeout, cwd=None)"
+  put: "result = run(argv, {**environment.environ, \"PYTHONPATH\": pythonpath}, 1e6, cwd=None)"
   harm: The deployment is given up, but all later ones find another one running on that node.
   caught_by: deployment / Deployment Times Out If The Project Hangs On Import
   subtle: true

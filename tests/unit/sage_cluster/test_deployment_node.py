@@ -17,10 +17,13 @@ from sage_cluster.deployment.wheel import read_wheel
 from sage_cluster.errors import NodeError
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.deploy.facts import list_installed_packages
+from sage_cluster.on_node.deploy.install import check_imports
 from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME
 from sage_cluster.on_node.deploy.store import DeployError, ReleaseStore, list_process_pythonpaths
+from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE
 from tests.support.nodes import Make, Node
+from tests.support.projects import lay_out
 from tests.support.waiting import wait_for
 from tests.support.wheels import make_wheel
 
@@ -119,6 +122,15 @@ def test_a_project_is_loaded_with_the_variables_that_ray_gets(node: Node, packag
     assert dict(node.nodes.query_python_info(node.node)["installed"])["common"] == "1.0"
     node.deploy(package("hello", "import common, os\nWORD = os.environ['WORD']\ndef main(): pass\n"))
     assert node.store.get_current_release().startswith("0001-")
+
+
+def test_a_project_is_loaded_in_rays_working_directory_but_not_from_it(node: Node, tmp_path: Path, monkeypatch) -> None:
+    release = lay_out(tmp_path / "release", {"site/shop.py": "import os\nos.mkdir(open('setting').read())"})
+    monkeypatch.chdir(lay_out(tmp_path / "login", {"setting": "data", "shop.py": "1 / 0", "json.py": "1 / 0"}))
+    check_imports(
+        release, {"name": "shop", "imports": ["shop"], "entry_points": []}, environment_of(node.node.spec), 60
+    )
+    assert Path("data").is_dir()
 
 
 def test_what_is_deployed_does_not_count_as_installed(node: Node, package: Make) -> None:

@@ -33,7 +33,9 @@ CONFIG_FILE_NAME = "config.yaml"
 PLACEHOLDER_SHEBANG = b"#!python"
 IMPORT_CHECK_MARKER = "sage-cluster-tried:"
 IMPORT_CHECK_PROGRAM = """
-import importlib, json, sys
+import sys
+sys.path[:] = filter(None, sys.path)  # files in the working directory are not part of the release
+import importlib, json
 site, names, entry_points = json.loads(sys.argv[1])
 problems = []
 def trying(what, work):
@@ -187,7 +189,8 @@ def check_imports(release_dir: Path, manifest: Manifest, environment: RayEnviron
     argv = [*environment.activate, environment.python, "-c", IMPORT_CHECK_PROGRAM, request_json]
     pythonpath = ":".join(filter(None, (site_dir, environment.environ.get("PYTHONPATH"))))
     try:
-        result = run(argv, {**environment.environ, "PYTHONPATH": pythonpath}, timeout)
+        # Ray inherits the login's working directory too, and a module may read or write there when it is imported.
+        result = run(argv, {**environment.environ, "PYTHONPATH": pythonpath}, timeout, cwd=None)
     except subprocess.TimeoutExpired as error:
         raise DeployError(f"importing {manifest['name']} did not end within {timeout:g} s") from error
     except OSError as error:
