@@ -5,10 +5,12 @@ from __future__ import annotations
 import codecs
 import os
 import re
+import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any
+from urllib.parse import unquote, urlsplit
 
 from packaging.requirements import InvalidRequirement, Requirement
 from packaging.utils import canonicalize_name
@@ -31,7 +33,8 @@ _SOURCE_PATTERN = re.compile(
 """Matches a URL or a path, its extras, and its marker."""
 _INCLUDE_PATTERN = re.compile(r"(-r|--requirement|-c|--constraint)[ =]*(.+)")
 _INDEX_OPTION_PATTERN = re.compile(
-    r"(-i|--(extra-)?index-url|--trusted-host|--no-index|--pre|--(prefer|only|no)-binary|--require-hashes)\b.*"
+    r"(-i|--(extra-)?index-url|--trusted-host|--(only|no)-binary|--use-feature)[ =]+\S+"
+    r"|--no-index|--pre|--prefer-binary|--require-hashes"
 )
 _FIND_LINKS_PATTERN = re.compile(r"(?:-f|--find-links)[ =]*(.+)")
 _HASH_PATTERN = re.compile(r"\s+--hash[ =](\S+)")
@@ -106,11 +109,12 @@ def _parse_file(
     else:
         lines = list(_read_logical_lines(path))
     include_chain = (*include_chain, path.resolve())
-    for line_number, text in lines:
-        line = re.sub(r"\$\{([A-Z0-9_]+)\}", lambda match: os.environ.get(match[1]) or match[0], text)
+    lines = [(number, part) for number, text in lines for part in _split_options(_expand_variables(text))]
+    for line_number, line in lines:
         if match := _INCLUDE_PATTERN.fullmatch(line):
-            is_constraint = match[1] in {"-c", "--constraint"}
-            yield from _parse_file(path.parent / match[2], "constraints" if is_constraint else kind, include_chain)
+            # As in pip, "-r" names requirements even within a file of constraints.
+            included_kind = "constraints" if match[1] in {"-c", "--constraint"} else "specifiers"
+            yield from _parse_file(_locate_include(path, match[2]), included_kind, include_chain)
         elif match := _FIND_LINKS_PATTERN.fullmatch(line):
             url = match[1] if "://" in match[1] else (path.parent / match[1]).absolute().as_uri()
             yield "options", f"--find-links {url}"
@@ -120,6 +124,37 @@ def _parse_file(
             # pip reads paths from where it runs, which is the file's directory or the project's root above it.
             location, bases = f"{path}:{line_number}" if line_number else str(path), include_chain[-1].parents[:2]
             yield from _parse_requirement(line, kind, location, bases, include_chain)
+
+
+def _expand_variables(line: str) -> str:
+    return re.sub(r"\$\{([A-Z0-9_]+)\}", lambda match: os.environ.get(match[1]) or match[0], line)
+
+
+def _split_options(line: str) -> list[str]:
+    """Split a line of options into one line per option, without quotes. A requirement's line stays as it is."""
+    if not line.startswith("-") or line.startswith(("-e", "--editable")):
+        return [line]
+    try:
+        words = shlex.split(line)
+    except ValueError:  # an apostrophe in a path
+        words = line.split()
+    options: list[str] = []
+    for word in words:
+        options.append(word if word.startswith("-") else f"{options.pop()} {word}")
+    return options
+
+
+def _locate_include(including_file: Path, target: str) -> Path:
+    """Return the path that ``-r`` or ``-c`` names. Raises DeploymentError for a remote file."""
+    if target.startswith("file:"):
+        target = unquote(urlsplit(target).path)
+    elif "://" in target:
+        raise DeploymentError(
+            "a requirements file cannot be included from a server",
+            where=str(including_file),
+            fix="download that file, and include the copy",
+        )
+    return including_file.parent / target
 
 
 def _parse_requirement(
@@ -162,7 +197,8 @@ def _read_logical_lines(path: Path) -> Iterator[tuple[int, str]]:
     is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     text = data.decode("utf-16" if is_utf16 else "utf-8-sig", "replace")
     logical_line = ""
-    for line_number, line in enumerate([*text.splitlines(), ""], start=1):
+    for line_number, raw_line in enumerate([*text.splitlines(), ""], start=1):
+        line = "" if raw_line.lstrip().startswith("#") else raw_line  # a backslash does not continue a comment line
         logical_line += line.removesuffix("\\")
         if not line.endswith("\\"):
             if content := re.sub(r"(^|\s)#.*", "", logical_line).strip():
@@ -187,8 +223,10 @@ def read_requirement_lines(path: Path, include_chain: tuple[Path, ...] = ()) -> 
     """Return the lines of a requirements file, with ``-r`` includes expanded. Raises DeploymentError."""
     lines = []
     for _, line in () if path.resolve() in include_chain else _read_logical_lines(path):
-        if (include_match := _INCLUDE_PATTERN.fullmatch(line)) and include_match[1] in {"-r", "--requirement"}:
-            lines += read_requirement_lines(path.parent / include_match[2], (*include_chain, path.resolve()))
-        else:
-            lines.append(_HASH_PATTERN.sub("", line))
+        parts = _split_options(line)
+        for part in parts if any(part.startswith(("-r", "--requirement")) for part in parts) else [line]:
+            if (match := _INCLUDE_PATTERN.fullmatch(part)) and match[1] in {"-r", "--requirement"}:
+                lines += read_requirement_lines(_locate_include(path, match[2]), (*include_chain, path.resolve()))
+            else:
+                lines.append(_HASH_PATTERN.sub("", part))
     return lines

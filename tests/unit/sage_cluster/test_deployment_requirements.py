@@ -5,13 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from pip._internal.network.session import PipSession
+from pip._internal.req.req_file import parse_requirements
 
 from sage_cluster.deployment.package import make_package
-from sage_cluster.deployment.requirements import Requirements, read_requirements
+from sage_cluster.deployment.requirements import Requirements, read_requirement_lines, read_requirements
 from sage_cluster.deployment.wheel import read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.errors import DeploymentError
-from tests.support.projects import HERE
+from tests.support.projects import HERE, lay_out
 from tests.support.wheels import make_wheel
 
 FILE = "# ours\r\n-r more.txt\r\n-c limits.txt\r\n--pre\r\npandas==2.2 \\\r\n    --hash=sha256:00  # pinned\r\n"
@@ -33,6 +35,9 @@ def test_a_file_is_read_as_people_save_it(tmp_path, encoding):
     [
         ("a\n-e .\n", r"r\.txt:2: '\.' is no project"),
         ("https://me:hunter2@host/x and more\n", r"begins with 'https' is"),
+        ("--pre six\n", r"r\.txt:1: .*'--pre'"),
+        ("--pre --unknown\n", r"r\.txt:1: .*'--unknown'"),
+        ("-r https://me:hunter2@host/r.txt\n", "cannot be included from a server"),
         ("-r r.txt\n", "includes itself"),
         ("-r absent.txt\n", r"absent\.txt: the requirements file cannot be read"),
     ],
@@ -58,3 +63,28 @@ def test_extras_of_an_installed_package_are_fetched_and_the_package_is_not(tmp_p
 
 def test_a_package_that_is_required_twice_is_named_once():
     assert read_requirements(["ray", "six", "ray[serve]"]).names == ["ray", "six"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "# made in C:\\shop\\\nidna",
+        "idna\\\n# why\\",
+        "--pre -r more.txt",
+        "-r more.txt --pre",
+        "-f wheels --requirement=more.txt",
+        '-r "more pins.txt"',
+        "-r URL/more%20pins.txt",
+        "-c nested.txt",
+    ],
+)
+def test_a_file_has_the_packages_that_pip_finds(tmp_path, text):
+    files = {"more.txt": "idna", "more pins.txt": "idna", "nested.txt": "-r more.txt"}
+    file = lay_out(tmp_path, {"r.txt": f"{text}\nsix".replace("URL", tmp_path.as_uri()), **files}) / "r.txt"
+    expected = [line.requirement for line in parse_requirements(str(file), PipSession()) if not line.constraint]
+    assert read_requirements([str(file)]).names == expected == ["idna", "six"]
+
+
+def test_a_runtime_environment_gets_an_include_that_follows_an_option(tmp_path):
+    lay_out(tmp_path, {"r.txt": '--pre -r more.txt\n-f "my wheels"', "more.txt": "idna"})
+    assert read_requirement_lines(tmp_path / "r.txt") == ["--pre", "idna", '-f "my wheels"']
