@@ -7,7 +7,7 @@ import os
 import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from itertools import takewhile
 from operator import eq
@@ -31,9 +31,10 @@ _LOGIN_PATTERN = re.compile(r"(https?://)([^/\s]+@)([^/\s\"']+)([^\s\"']*)")
 
 @dataclass(frozen=True)
 class IndexSettings:
-    """pip's settings, by the names of its options."""
+    """pip's settings, by the names of its options. ``has_wheels_dir`` says that deploy.wheels replaces all indexes."""
 
     values: Mapping[str, str] = field(repr=False)
+    has_wheels_dir: bool = False
 
     @classmethod
     def read(cls, wheels_dir: Path | None) -> IndexSettings:
@@ -46,7 +47,8 @@ class IndexSettings:
             for key, value in re.findall(rf"^{section}\.([\w-]+)=(.*)$", output, re.MULTILINE)
         }
         # The path is a URL, because pip splits the value at spaces.
-        return cls(values | ({"no-index": "1", "find-links": wheels_dir.absolute().as_uri()} if wheels_dir else {}))
+        values |= {"no-index": "1", "find-links": wheels_dir.absolute().as_uri()} if wheels_dir else {}
+        return cls(values, has_wheels_dir=bool(wheels_dir))
 
     def is_enabled(self, key: str) -> bool:
         return self.values.get(key, "").lower() in {"1", "true", "yes", "on"}
@@ -61,7 +63,7 @@ class IndexSettings:
         return self.values.get("extra-index-url", "").split()
 
     def with_index_urls(self, urls: Sequence[str]) -> IndexSettings:
-        return IndexSettings({**self.values, "extra-index-url": " ".join(urls[:-1]), "index-url": urls[-1]})
+        return replace(self, values={**self.values, "extra-index-url": " ".join(urls[:-1]), "index-url": urls[-1]})
 
     def with_options(self, options: Iterable[str]) -> IndexSettings:
         """Return these settings with the option lines of a requirements file."""
@@ -70,7 +72,7 @@ class IndexSettings:
             for name, value in re.findall(r"(?:^|\s)(-i|--[\w-]+)[ =]*(?!--)['\"]?([^\s'\"]*)", line):
                 key = "index-url" if name == "-i" else name.removeprefix("--")
                 values[key] = f"{values.get(key, '')} {value}".strip() if key in LIST_SETTINGS else value or "1"
-        return IndexSettings(values)
+        return replace(self, values=values)
 
     def format_for_uv(self) -> list[str]:
         """Return the settings as lines of a requirements file. uv fails on a missing directory, which pip ignores."""

@@ -78,8 +78,10 @@ def _lock_project(project: Project, requirements: Requirements, resolver: Resolv
                 fix="lock the project again",
             )
     if resolver.settings.is_enabled("no-index"):
+        lock = lock if resolver.settings.has_wheels_dir else mark_own_sources(lock, project.own_sources)
         versions = {name: package.version for name, package in lock.items() if not package.has_own_source}
-        lock |= resolver.find_files(versions, {package.file_name: package.hashes for package in lock.values()})
+        hashes = {package.file_name: package.hashes for package in lock.values()}
+        lock |= resolver.allow_replacing(project.own_sources).find_files(versions, hashes)
     return mark_own_sources(lock, project.own_sources)
 
 

@@ -50,7 +50,8 @@ class Resolver:
     """One call of uv. By default it chooses among indexes as pip does, and reads none of uv's configuration.
 
     ``uv_directory`` is a uv project whose configuration applies. ``locked`` has packages that are already chosen.
-    ``index_by_package`` restricts each of its packages to one index.
+    ``index_by_package`` restricts each of its packages to one index, and ``has_index_sources`` says that the uv
+    project does so.
     """
 
     platform: NodePlatform
@@ -61,6 +62,7 @@ class Resolver:
     uv_directory: Path | None = None
     locked: Mapping[str, LockedPackage] = field(default_factory=dict)
     index_by_package: Mapping[str, str] = field(default_factory=dict)
+    has_index_sources: bool = False
 
     def resolve(self, requirements: Requirements) -> Lock:
         """Return the needed packages that are neither installed nor locked, by name. Raises DeploymentError."""
@@ -121,19 +123,30 @@ class Resolver:
         package = self.locked.get(name)
         return f"{name} @ {package.url}" if package else f"{name}=={versions[name].partition('+')[0]}"
 
+    def _choose_indexes(self, directory: Path) -> IndexSettings:
+        """Return the settings for uv. pip's no-index turns off pip's indexes, but not a package's own index."""
+        has_own_indexes = self.index_by_package or self.has_index_sources
+        if self.settings.has_wheels_dir or not (has_own_indexes and self.settings.is_enabled("no-index")):
+            return self.settings
+        (empty_index := directory / "no-index").mkdir(exist_ok=True)
+        return self.settings.with_options(["--no-index=0"]).with_index_urls([empty_index.as_uri()])
+
     def _run_uv(self, directory: Path, requirements: Requirements, pins: list[str]) -> tuple[str, str]:
-        lines = [*self.settings.format_for_uv(), "-c constraints.txt", *requirements.sources]
+        settings = self._choose_indexes(directory)
+        lines = [*settings.format_for_uv(), "-c constraints.txt", *requirements.sources]
         write_lines(directory / "constraints.txt", [*pins, *requirements.constraints])
         argv = [*UV_COMPILE_COMMAND, *self.arguments, *["--prerelease=allow"] * self.settings.is_enabled("pre")]
         argv += [] if "--universal" in self.arguments else self.platform.build_uv_options()
         environ = self.settings.build_uv_environ()
-        if self.index_by_package and not self.settings.is_enabled("no-index"):
+        if self.index_by_package and not settings.has_wheels_dir:
             argv.append(write_lines(directory / "pyproject.toml", self._format_project(requirements.specifiers)))
         else:
             lines += requirements.specifiers
+        if settings != self.settings:  # the empty index also replaces the default one of uv's configuration
+            environ["UV_DEFAULT_INDEX"] = settings.index_urls[-1]
         if not self.uv_directory:
             argv.append("--no-config")
-            environ |= dict.fromkeys(["UV_DEFAULT_INDEX", "UV_INDEX_URL"] * ("index-url" in self.settings.values))
+            environ |= dict.fromkeys(["UV_DEFAULT_INDEX", "UV_INDEX_URL"] * ("index-url" in settings.values))
             environ["UV_INDEX_STRATEGY"] = None if os.environ.get("UV_INDEX") else "unsafe-best-match"
         argv.append(write_lines(directory / "requirements.txt", lines))
         run = partial(
@@ -142,7 +155,7 @@ class Resolver:
             error_advice=self.error_advice,
             cwd=self.uv_directory or directory,
         )
-        if not self.uv_directory and any(url.startswith("http") for url in self.settings.extra_index_urls):
+        if not self.uv_directory and any(url.startswith("http") for url in settings.extra_index_urls):
             # Choosing among indexes, uv skips one that refuses the password, and would take a stranger's package.
             try:
                 run(argv, environ | {"UV_INDEX_STRATEGY": "first-index"})

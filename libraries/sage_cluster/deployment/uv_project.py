@@ -74,9 +74,14 @@ def resolve(project: Project, requirements: Requirements, resolver: Resolver) ->
         arguments += [str(project.file), *(f"--group={group}" for group in groups if group != "dev")]
     else:  # a workspace's root that is no package stands for its members
         requirements = replace(requirements, sources=(*requirements.sources, *map(Path.as_uri, project.workspace[1:])))
-    if settings.is_enabled("no-index"):
-        arguments += [f"--no-sources-package={name}" for name, source in sources.items() if "'index'" in repr(source)]
+    pinned_names = [name for name, source in sources.items() if "'index'" in repr(source)]
+    if settings.has_wheels_dir:
+        arguments += [f"--no-sources-package={name}" for name in pinned_names]
     resolver = replace(
-        resolver, settings=settings.with_index_urls(urls), arguments=arguments, uv_directory=project.file.parent
+        resolver,
+        settings=settings.with_index_urls(urls),
+        arguments=arguments,
+        uv_directory=project.file.parent,
+        has_index_sources=bool(pinned_names),
     )
     return mark_own_sources(resolver.allow_replacing(sources).resolve(requirements), sources)

@@ -97,7 +97,7 @@ class WheelCache:
         platform = replace(platform, installed=packages_to_keep)
         fingerprint = f"{wheel.name}{wheel.requires}" if wheel else ""
         # The prefix invalidates entries from earlier releases, which may have a package from the wrong source.
-        cache_key = f"locked{fingerprint}{requirements}{platform}{self._fingerprint_local_wheels()}"
+        cache_key = f"locked-2{fingerprint}{requirements}{platform}{self._fingerprint_local_wheels()}"
 
         def lock_and_download(directory: Path) -> None:
             own = [f"{project_name} @ {wheel.path.absolute().as_uri()}"] if wheel else []

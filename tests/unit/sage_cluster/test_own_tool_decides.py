@@ -354,3 +354,26 @@ def test_a_managed_environment_keeps_the_limits_of_serve(indexes, monkeypatch):
     monkeypatch.setattr(Config, "environment_name", "managed")
     node = with_installed(ray="2.55.1", protobuf="6.0", lib="2.0")
     assert list_sent(indexes.package(requirements=["lib==1.0"], platform=node)) == ["lib-1.0", "protobuf-6.0"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("tool", ["uv", "uv.lock", "poetry", "poetry.lock"])
+def test_pips_no_index_brings_no_stranger_for_a_package_with_its_own_index(tmp_path, indexes, monkeypatch, tool):
+    if tool.startswith("uv"):
+        index = f'[[tool.uv.index]]\nname = "corp"\nurl = "{indexes.url("private")}"\nexplicit = true'
+        make_source_project(tmp_path / "app", ["corplib", "lib"], f'[tool.uv.sources]\ncorplib.index = "corp"\n{index}')
+        run("uv", "lock", "--upgrade-package", "lib==1.0", cwd=tmp_path / "app")
+    else:
+        source = SOURCE.replace("PRIVATE", indexes.url("private"))
+        lay_out_poetry(
+            indexes, f'lib = "*"\ncorplib = {{version = "*", source = "corp"}}\n{source}priority = "explicit"'
+        )
+    (tmp_path / f"app/{tool}.lock").unlink(missing_ok=True)
+    for version in ("1.0", "9.9"):
+        links = indexes.add("links", "corplib", version).parent
+    shutil.copy(tmp_path / "public/lib/lib-1.0-py3-none-any.whl", links)
+    monkeypatch.setenv("PIP_NO_INDEX", "1")
+    monkeypatch.setenv("PIP_FIND_LINKS", str(links))
+    package = indexes.package(requirements=[tmp_path / "app/pyproject.toml"])
+    assert list_sent(package) == ["corplib-1.0", "lib-1.0"]
+    assert b"private" in read_modules(package)["corplib.py"]
