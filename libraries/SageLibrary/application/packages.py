@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from robot.api import logger
 
 from sage_cli import DISTRIBUTION
+from sage_cluster.deployment.indexes import IndexSettings
 from sage_cluster.deployment.platform import NodePlatform
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.errors import DeploymentError
@@ -124,12 +125,15 @@ def _write_requirements_file(context: Context, requirements: Requirements) -> st
     Raises ApplicationError if a project has package sources of its own, which such a file would lose.
     """
     for project in requirements.projects:
-        if project.tool == "pylock" or project.own_sources or project.has_own_indexes:
+        settings = IndexSettings.read(None).with_options(requirements.options)
+        locks_own_index = not all(map(settings.covers_index, project.list_locked_indexes()))
+        if project.tool == "pylock" or project.own_sources or project.has_own_indexes or locks_own_index:
+            file = project.lockfile if locks_own_index else project.file
             raise ApplicationError(
                 append_advice(
-                    f"{project.file} has package sources of its own, so its Ray release and its dependency on "
+                    f"{file} has package sources of its own, so its Ray release and its dependency on "
                     f"{DISTRIBUTION} cannot be overridden",
-                    "change them in that file, or name the packages in requirements=",
+                    "change them in the project, or name the packages in requirements=",
                 )
             )
     digest = hashlib.sha256(repr(requirements).encode()).hexdigest()[:12]

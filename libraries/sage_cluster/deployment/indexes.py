@@ -62,6 +62,13 @@ class IndexSettings:
     def extra_index_urls(self) -> list[str]:
         return self.values.get("extra-index-url", "").split()
 
+    def covers_index(self, url: str) -> bool:
+        """Return whether a requirements file reaches an index without naming it. pip's index stands in for PyPI."""
+        variables = () if "index-url" in self.values else ("UV_DEFAULT_INDEX", "UV_INDEX_URL")
+        known_urls = [*self.index_urls, _query_default_index_url(), *self.values.get("find-links", "").split()]
+        known_urls += filter(None, map(os.environ.get, variables))
+        return _normalize_index_url(url) in map(_normalize_index_url, known_urls)
+
     def with_index_urls(self, urls: Sequence[str]) -> IndexSettings:
         return replace(self, values={**self.values, "extra-index-url": " ".join(urls[:-1]), "index-url": urls[-1]})
 
@@ -102,6 +109,10 @@ class IndexSettings:
         """Return variables that give these settings to every pip command, and to the builds that it starts."""
         keys = (*NETWORK_SETTINGS, "client-cert", "keyring-provider")
         return {f"PIP_{key.upper().replace('-', '_')}": self.values[key] for key in keys if self.values.get(key)}
+
+
+def _normalize_index_url(url: str) -> str:
+    return unquote(re.sub(r"://[^/]*@", "://", url)).removeprefix("file://").rstrip("/")
 
 
 @cache

@@ -94,6 +94,13 @@ class Project:
         keys = {key for table in self.uv_settings[:-1] for key in table} & {"index", "index-url", "extra-index-url"}
         return bool(keys or read_toml(self.file, "tool", "poetry").get("source"))
 
+    def list_locked_indexes(self) -> set[str]:
+        """Return the indexes that uv.lock or poetry.lock takes packages from. Raises DeploymentError."""
+        lock = read_toml(self.lockfile) if self.lockfile else {}
+        with explain_malformed_file(self.lockfile or self.file):
+            sources = [package.get("source", {}) for package in lock.get("package", ())]
+            return {one["url"] if one.get("type") == "legacy" else one.get("registry", "") for one in sources} - {""}
+
     def read_poetry_dependencies(self) -> list[Dependency]:
         """Return the dependencies of the main group and the chosen extras, as Poetry reads them. Raises ValueError."""
         from poetry.core import factory  # noqa: PLC0415 - a supervisor's node has no poetry-core
