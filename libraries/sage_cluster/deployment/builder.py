@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from platform import python_version
@@ -61,10 +61,17 @@ def build_directory(root: Path, copy: Path, python: str, settings: IndexSettings
     run_tool(argv, environ, f"build {root}", BUILD_ERROR_ADVICE, root)
 
 
-def build_with_pip(arguments: list[str], python: str, settings: IndexSettings, target: Path, name: str) -> None:
+def build_with_pip(
+    arguments: list[str],
+    python: str,
+    settings: IndexSettings,
+    target: Path,
+    name: str,
+    environ: Mapping[str, str] | None = None,
+) -> None:
     argv = [*PIP_COMMAND, *["--python", python] * (python != sys.executable), "wheel", "--no-deps"]
     argv += ["--ignore-requires-python", "--wheel-dir", str(target), *arguments]
-    run_tool(argv, settings.build_pip_environ(), f"build {name}", BUILD_ERROR_ADVICE)
+    run_tool(argv, {**settings.build_pip_environ(), **(environ or {})}, f"build {name}", BUILD_ERROR_ADVICE)
 
 
 def build_for_platform(build: Callable[[str], Path], platform: NodePlatform, *, check_libc: bool = True) -> Path:

@@ -25,6 +25,7 @@ def lock_requirements(requirements: Requirements, platform: NodePlatform, settin
         raise DeploymentError(f"the requirements use the variable {unset[1]}, which is not set", fix="export it")
     resolver, lock = Resolver(platform, settings.with_options(requirements.options), task), Lock()
     known_urls = [*resolver.settings.values.values(), *requirements.specifiers, *requirements.sources]
+    known_urls += requirements.constraints
     known_urls += [value for name, value in os.environ.items() if name.startswith("UV_")]
     for project in sorted(requirements.projects, key=lambda project: not project.lockfile):
         with explain_malformed_file(project.lockfile or project.file):

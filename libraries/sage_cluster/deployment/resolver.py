@@ -21,6 +21,7 @@ from packaging.requirements import Requirement
 from packaging.specifiers import SpecifierSet
 from packaging.version import VERSION_PATTERN
 
+from sage_cluster.deployment.git_logins import build_git_environ, remove_git_logins
 from sage_cluster.deployment.indexes import IndexSettings
 from sage_cluster.deployment.lockfile import Lock, LockedPackage, select_packages
 from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
@@ -134,12 +135,16 @@ class Resolver:
     def _run_uv(self, directory: Path, requirements: Requirements, pins: list[str]) -> tuple[str, str]:
         settings = self._choose_indexes(directory)
         lines = [*settings.format_for_uv(), "-c constraints.txt", *requirements.sources]
-        write_lines(directory / "constraints.txt", [*pins, *requirements.constraints])
+        write_lines(directory / "constraints.txt", remove_git_logins([*pins, *requirements.constraints]))
         argv = [*UV_COMPILE_COMMAND, *self.arguments, *["--prerelease=allow"] * self.settings.is_enabled("pre")]
         argv += [] if "--universal" in self.arguments else self.platform.build_uv_options()
         environ = self.settings.build_uv_environ()
+        environ |= build_git_environ(
+            [*pins, *requirements.constraints, *requirements.sources, *requirements.specifiers]
+        )
         if self.index_by_package and not settings.has_wheels_dir:
-            argv.append(write_lines(directory / "pyproject.toml", self._format_project(requirements.specifiers)))
+            project = self._format_project(remove_git_logins(requirements.specifiers))
+            argv.append(write_lines(directory / "pyproject.toml", project))
         else:
             lines += requirements.specifiers
         if settings != self.settings:  # the empty index also replaces the default one of uv's configuration
@@ -148,7 +153,7 @@ class Resolver:
             argv.append("--no-config")
             environ |= dict.fromkeys(["UV_DEFAULT_INDEX", "UV_INDEX_URL"] * ("index-url" in settings.values))
             environ["UV_INDEX_STRATEGY"] = None if os.environ.get("UV_INDEX") else "unsafe-best-match"
-        argv.append(write_lines(directory / "requirements.txt", lines))
+        argv.append(write_lines(directory / "requirements.txt", remove_git_logins(lines)))
         run = partial(
             run_tool,
             task_description=self.task_description,

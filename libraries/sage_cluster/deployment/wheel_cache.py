@@ -17,6 +17,7 @@ from functools import cached_property, partial
 from pathlib import Path
 
 from sage_cluster.deployment import builder
+from sage_cluster.deployment.git_logins import build_git_environ, remove_git_logins
 from sage_cluster.deployment.indexes import IndexSettings
 from sage_cluster.deployment.lockfile import LockedPackage
 from sage_cluster.deployment.locking import lock_requirements
@@ -160,8 +161,9 @@ class WheelCache:
         def build_source(package: LockedPackage, python: str) -> Path:
             def build_wheel_into(target: Path) -> None:
                 with tempfile.TemporaryDirectory(prefix="sage-build-") as temp_dir:
-                    file = write_lines(Path(temp_dir, "source.txt"), [package.requirement_line])
-                    builder.build_with_pip(["-r", file], python, settings, target, f"{package.name} {package.version}")
+                    source, name = [package.requirement_line], f"{package.name} {package.version}"
+                    file = write_lines(Path(temp_dir, "source.txt"), remove_git_logins(source))
+                    builder.build_with_pip(["-r", file], python, settings, target, name, build_git_environ(source))
 
             key = f"{sys.implementation.cache_tag}{python}{package}"
             return _get_only_wheel(self._get_or_create_entry("built", key, build_wheel_into))

@@ -1,6 +1,7 @@
 """A node gets what the project's own tool installs, or the deployment is refused."""
 
 import base64
+import os
 import shutil
 import subprocess
 import sys
@@ -16,6 +17,7 @@ import pytest
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import DeploymentError
 from tests.support.indexes import THIS_MACHINE, Indexes, commit_all, list_sent, make_source_project
+from tests.support.programs import make_program
 from tests.support.projects import lay_out
 
 
@@ -302,7 +304,9 @@ def protected_url(tmp_path):
         def send_head(self):
             if self.headers["Authorization"] == f"Basic {base64.b64encode(b'me:p@ss').decode()}":
                 return super().send_head()
-            return self.send_error(401)
+            self.send_response(401)
+            self.send_header("WWW-Authenticate", 'Basic realm="private"')
+            return self.end_headers()
 
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(Handler, directory=tmp_path / "private")) as server:
         Thread(target=server.serve_forever, args=(0.01,)).start()
@@ -377,3 +381,17 @@ def test_pips_no_index_brings_no_stranger_for_a_package_with_its_own_index(tmp_p
     package = indexes.package(requirements=[tmp_path / "app/pyproject.toml"])
     assert list_sent(package) == ["corplib-1.0", "lib-1.0"]
     assert b"private" in read_modules(package)["corplib.py"]
+
+
+@pytest.mark.slow
+def test_a_password_in_a_git_url_reaches_no_command_line(tmp_path, indexes, protected_url, monkeypatch):
+    commit_all(fork := make_source_project(tmp_path / "private/fork"))
+    subprocess.run(["git", "update-server-info"], cwd=fork, check=True)
+    (tmp_path / "bin").mkdir()
+    make_program(tmp_path / "bin/git", f'#!/bin/sh\necho "$@" >>"$GIT_TRACE"\nexec {shutil.which("git")} "$@"\n')
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
+    monkeypatch.setenv("GIT_TRACE", str(trace := tmp_path / "trace"))
+    url = protected_url.replace("://", "://me:p%40ss@")
+    assert list_sent(indexes.package(requirements=[f"fork @ git+{url}/fork/.git@1.0"])) == ["fork-1.0"]
+    assert "remote-http" in trace.read_text()
+    assert [line for line in trace.read_text().splitlines() if "p%40ss" in line or "p@ss" in line] == []
