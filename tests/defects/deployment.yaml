@@ -116,8 +116,8 @@
   subtle: true
 - name: a newer wheel in deploy.wheels is not noticed
   file: deployment/wheel_cache.py
-  find: "{platform}{self._fingerprint_local_wheels()}"
-  put: "{platform}"
+  find: "{replaceable}{self._fingerprint_local_wheels()}"
+  put: "{replaceable}"
   harm: The mended library is there, and every deployment goes on with the broken one.
   caught_by: deployment / Deployment Picks Up A Replaced Dependency Wheel
   subtle: true

@@ -63,6 +63,7 @@ deploy:
   # requirements: ["ray[serve]", requirements.txt]
   # wheels: ~/wheels          # a directory with all wheels that it needs; no package index is used then
   # exclude: ["*.bin"]        # not deployed, like git-ignored files, secrets, caches and data
+  replaceable: ["*"]          # the project's versions win over the node's, except for Ray and builds like 2.9+cu124
   keep: 3                     # releases that each node keeps, for rollback
   timeout: 300                # per node
 

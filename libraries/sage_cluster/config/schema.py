@@ -286,7 +286,7 @@ class DeployConfig(Section):
     requirements: PackageSpecifiers = ()
     """Packages to deploy, with or without a project: `["ray[serve]", requirements.txt]`."""
     replaceable: PackageSpecifiers = ()
-    """Installed packages that a deployment may override with another version. All other packages keep their version."""
+    """Installed packages that a release may override. `config init` writes `["*"]`: all but Ray and special builds."""
     wheels: values.OptionalLocalPath = None
     """Directory with all wheels that the project needs. If set, no package index is used."""
     cache: values.LocalPath = Field(default="~/.cache/sage-cluster", validate_default=True, description="a path")

@@ -4,26 +4,65 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Callable
 from dataclasses import replace
 
 from packaging.requirements import Requirement
 from packaging.specifiers import SpecifierSet
 
 from sage_cluster.deployment import uv_project
-from sage_cluster.deployment.indexes import IndexSettings, add_known_login
+from sage_cluster.deployment.indexes import add_known_login
 from sage_cluster.deployment.lockfile import Lock, mark_own_sources, select_packages
 from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
 from sage_cluster.deployment.project_files import Project, explain_malformed_file, read_toml
+from sage_cluster.deployment.replaceable import Replaceable
 from sage_cluster.deployment.requirements import Requirements
-from sage_cluster.deployment.resolver import Resolver
+from sage_cluster.deployment.resolver import RAY_PIN_ADVICE, Resolver
 from sage_cluster.errors import DeploymentError
 
+MAX_LISTED_CONFLICTS = 3
+RAY_REQUIREMENT = "ray[default]"
 
-def lock_requirements(requirements: Requirements, platform: NodePlatform, settings: IndexSettings, task: str) -> Lock:
-    """Return the packages that a node lacks, by name. Their URLs have logins. Raises DeploymentError."""
+
+def lock_requirements(
+    requirements: Requirements, resolver: Resolver, replaceable: Replaceable, warn: Callable[[str], None]
+) -> Lock:
+    """Return the packages that a node needs, by name. Their URLs have logins. Raises DeploymentError.
+
+    The node keeps all its packages if that is possible. Otherwise those that match ``replaceable`` may change.
+    """
+    resolver = replace(resolver, settings=resolver.settings.with_options(requirements.options))
+    preferred = dict(package for package in resolver.platform.installed if replaceable.matches(*package))
+    try:
+        return _make_lock(requirements, resolver, replaceable)
+    except DeploymentError:
+        if not preferred:
+            raise
+    resolver = replace(resolver.allow_replacing(preferred), preferred=preferred)
+    if ray := resolver.platform.ray:
+        # Ray imports from the release too. An older typing-extensions, for example, needs an older pydantic for Ray.
+        with_ray = replace(requirements, specifiers=(*requirements.specifiers, RAY_REQUIREMENT))
+        try:
+            return _make_lock(with_ray, resolver, replaceable)
+        except DeploymentError:
+            if _can_resolve_ray(resolver):
+                raise
+        warn(f"the replaced packages were not checked against Ray: {RAY_REQUIREMENT}=={ray} is not available here")
+    return _make_lock(requirements, resolver, replaceable)
+
+
+def _can_resolve_ray(resolver: Resolver) -> bool:
+    try:
+        resolver.resolve(Requirements((RAY_REQUIREMENT,)))
+    except DeploymentError:
+        return False
+    return True
+
+
+def _make_lock(requirements: Requirements, resolver: Resolver, replaceable: Replaceable) -> Lock:
     if unset := re.search(r"\$\{(\w+)\}", repr(requirements)):
         raise DeploymentError(f"the requirements use the variable {unset[1]}, which is not set", fix="export it")
-    resolver, lock = Resolver(platform, settings.with_options(requirements.options), task), Lock()
+    platform, lock = resolver.platform, Lock()
     known_urls = [*resolver.settings.values.values(), *requirements.specifiers, *requirements.sources]
     known_urls += requirements.constraints
     known_urls += [value for name, value in os.environ.items() if name.startswith("UV_")]
@@ -36,9 +75,12 @@ def lock_requirements(requirements: Requirements, platform: NodePlatform, settin
             other = lock.setdefault(name, package)
             if other.version != package.version or (other.url != package.url and package.has_own_source):
                 raise DeploymentError(f"two projects lock {name} differently", where=str(project.file), fix="name one")
-        lock = _drop_installed(lock, platform)
+        lock = _drop_installed(lock, platform, replaceable, project)
     if (requirements.specifiers or requirements.sources) and all(project.lockfile for project in requirements.projects):
         lock |= replace(resolver, locked=lock).resolve(requirements)
+    lock = {
+        name: one for name, one in lock.items() if one.has_own_source or one.version != resolver.preferred.get(name)
+    }
     for name, package in lock.items():
         if resolver.settings.is_enabled("prefer-binary") and not (package.has_own_source or ".whl" in package.url):
             raise DeploymentError(
@@ -86,7 +128,7 @@ def _lock_project(project: Project, requirements: Requirements, resolver: Resolv
     return mark_own_sources(lock, project.own_sources)
 
 
-def _drop_installed(lock: Lock, platform: NodePlatform) -> Lock:
+def _drop_installed(lock: Lock, platform: NodePlatform, replaceable: Replaceable, project: Project) -> Lock:
     """Remove the packages that the node has. Raises DeploymentError if it has another version of one.
 
     A package with a source of its own is always sent, because the node's copy may be a stranger's. The exceptions are
@@ -98,13 +140,20 @@ def _drop_installed(lock: Lock, platform: NodePlatform) -> Lock:
         if (package := lock.get(name))
         and (not package.has_own_source or name == "ray" or ("+" in version and version == package.version))
     }
-    if conflicts := [
-        f"the lock has {name}=={lock[name].version}, and the node has {name}=={version}"
-        for name, version in installed.items()
+    conflicts = {
+        name: version
+        for name, version in sorted(installed.items(), key=lambda entry: "+" not in entry[1])  # special builds first
         if not (lock[name].version and SpecifierSet(f"=={lock[name].version}").contains(version, prereleases=True))
-    ]:
+    }
+    if conflicts:
+        names = ["ray"] if "ray" in conflicts else list(conflicts)
+        lines = [f"the lock has {one}=={lock[one].version}, and the node has {one}=={conflicts[one]}" for one in names]
+        if len(lines) > MAX_LISTED_CONFLICTS + 1:
+            lines[MAX_LISTED_CONFLICTS:] = [f"{len(lines) - MAX_LISTED_CONFLICTS} more packages differ"]
+        fix = f"lock the node's versions, or let the lock win: {replaceable.format_command(conflicts.items())}"
         raise DeploymentError(
-            "\n".join(conflicts),
-            fix="lock the node's versions, or name these packages, except Ray, in deploy.replaceable",
+            "\n".join(lines),
+            where=str(project.lockfile or project.file),
+            fix=RAY_PIN_ADVICE.format(platform.ray) if "ray" in conflicts else fix,
         )
     return {name: package for name, package in lock.items() if name not in installed}

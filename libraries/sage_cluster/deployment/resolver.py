@@ -52,7 +52,7 @@ class Resolver:
 
     ``uv_directory`` is a uv project whose configuration applies. ``locked`` has packages that are already chosen.
     ``index_by_package`` restricts each of its packages to one index, and ``has_index_sources`` says that the uv
-    project does so.
+    project does so. ``preferred`` has the versions of installed packages that may be replaced if necessary.
     """
 
     platform: NodePlatform
@@ -64,6 +64,7 @@ class Resolver:
     locked: Mapping[str, LockedPackage] = field(default_factory=dict)
     index_by_package: Mapping[str, str] = field(default_factory=dict)
     has_index_sources: bool = False
+    preferred: Mapping[str, str] = field(default_factory=dict)
 
     def resolve(self, requirements: Requirements) -> Lock:
         """Return the needed packages that are neither installed nor locked, by name. Raises DeploymentError."""
@@ -71,7 +72,7 @@ class Resolver:
         versions = {
             name: version
             for name, version in [*self.platform.installed, *((name, one.version) for name, one in self.locked.items())]
-            if _PACKAGE_NAME_PATTERN.fullmatch(name) and _PACKAGE_VERSION_PATTERN.fullmatch(version)
+            if _is_valid_pin(name, version)
         }
         # A stub has no extras, and conflicts with a package's own source.
         unstubbed = {
@@ -102,27 +103,32 @@ class Resolver:
                 if not (names := {*_MISSING_EXTRA_PATTERN.findall(warnings)} & {*versions} - unstubbed):
                     break
                 unstubbed |= names
-            packages = select_packages(tomllib.loads(output), self.uv_directory or Path(temp_dir), self.platform)
+            # Paths are relative to the output file, or without one to uv's working directory.
+            base = self.uv_directory if self.uv_directory and not self.preferred else Path(temp_dir)
+            packages = select_packages(tomllib.loads(output), base, self.platform)
         present = {*dict(self.platform.installed), *self.locked} - replaced
         return {name: package for name, package in packages.items() if name not in present}
 
     def find_files(self, versions: Mapping[str, str], hashes: Mapping[str, tuple[str, ...]]) -> Lock:
         """Look up the files of locked versions that the node lacks. ``hashes`` has the locked digests, by file name."""
-        present = {*self.allow_replacing(self.index_by_package).platform.installed}
+        node = self.allow_replacing(self.index_by_package)
+        kept = {name: LockedPackage(name, version, "") for name, version in versions.items() & node.preferred.items()}
+        present = {*node.platform.installed, *node.preferred.items()}
         pins = tuple(f"{name}=={version}" for name, version in versions.items() if (name, version) not in present)
         resolver = replace(self, platform=replace(self.platform, installed=()), locked={}, arguments=["--no-deps"])
         found = resolver.resolve(Requirements(pins)) if pins else {}
-        return {name: replace(one, hashes=hashes.get(one.file_name, one.hashes)) for name, one in found.items()}
+        return kept | {name: replace(one, hashes=hashes.get(one.file_name, one.hashes)) for name, one in found.items()}
 
     def allow_replacing(self, names: Container[str]) -> Resolver:
         """Return a resolver that ignores the node's copies of these packages, except of Ray."""
         installed = tuple(entry for entry in self.platform.installed if entry[0] not in names or entry[0] == "ray")
-        return replace(self, platform=replace(self.platform, installed=installed))
+        preferred = {name: version for name, version in self.preferred.items() if name not in names}
+        return replace(self, platform=replace(self.platform, installed=installed), preferred=preferred)
 
     def _pin(self, name: str, versions: Mapping[str, str]) -> str:
         """Pin a package to its real files. The index has torch 2.1.0, but not a node's 2.1.0+cu118."""
         package = self.locked.get(name)
-        return f"{name} @ {package.url}" if package else f"{name}=={versions[name].partition('+')[0]}"
+        return f"{name} @ {package.url}" if package and package.url else f"{name}=={versions[name].partition('+')[0]}"
 
     def _choose_indexes(self, directory: Path) -> IndexSettings:
         """Return the settings for uv. pip's no-index turns off pip's indexes, but not a package's own index."""
@@ -154,6 +160,8 @@ class Resolver:
             environ |= dict.fromkeys(["UV_DEFAULT_INDEX", "UV_INDEX_URL"] * ("index-url" in settings.values))
             environ["UV_INDEX_STRATEGY"] = None if os.environ.get("UV_INDEX") else "unsafe-best-match"
         argv.append(write_lines(directory / "requirements.txt", remove_git_logins(lines)))
+        if self.preferred:  # uv prefers the versions in an existing output file
+            argv += ["--output-file", write_lines(directory / "pylock.toml", _format_preferences(self.preferred))]
         run = partial(
             run_tool,
             task_description=self.task_description,
@@ -182,6 +190,19 @@ class Resolver:
                 for n, url in enumerate(urls)
             ),
         ]
+
+
+def _is_valid_pin(name: str, version: str) -> bool:
+    return bool(_PACKAGE_NAME_PATTERN.fullmatch(name) and _PACKAGE_VERSION_PATTERN.fullmatch(version))
+
+
+def _format_preferences(versions: Mapping[str, str]) -> list[str]:
+    """Return the lines of a pylock.toml that has only names and versions."""
+    return ['lock-version = "1.0"', 'created-by = "uv"'] + [
+        f'[[packages]]\nname = "{name}"\nversion = "{version}"'
+        for name, version in versions.items()
+        if _is_valid_pin(name, version)
+    ]
 
 
 def _excludes_ray(uv_message: str, version: str) -> bool:

@@ -22,8 +22,9 @@ from sage_cluster.deployment.indexes import IndexSettings
 from sage_cluster.deployment.lockfile import LockedPackage
 from sage_cluster.deployment.locking import lock_requirements
 from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
+from sage_cluster.deployment.replaceable import Replaceable
 from sage_cluster.deployment.requirements import Requirements
-from sage_cluster.deployment.resolver import DEPENDENCY_ERROR_ADVICE
+from sage_cluster.deployment.resolver import DEPENDENCY_ERROR_ADVICE, Resolver
 from sage_cluster.deployment.source_tree import SourceTree, read_source_tree
 from sage_cluster.deployment.tools import PIP_COMMAND, report_download, run_tool, write_lines
 from sage_cluster.deployment.wheel import Wheel
@@ -39,7 +40,7 @@ class WheelCache:
     """A cache of built and downloaded wheels, stored in ``directory``.
 
     ``local_wheels_dir`` is an optional local directory for pip to use instead of a package index.
-    ``replaceable_packages`` lists packages that are downloaded even if a node already has a version of them.
+    ``replaceable_packages`` has the entries of deploy.replaceable.
     ``read_tree`` selects the files of a dependency that is a local directory. ``report`` receives progress.
     """
 
@@ -52,7 +53,7 @@ class WheelCache:
         report: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._report = report
-        self._replaceable_packages = set(map(normalize_package_name, replaceable_packages)) - {"ray"}
+        self._replaceable_packages = replaceable_packages
         self._directory, self._read_tree = directory.absolute(), read_tree
         self._local_wheels_dir = local_wheels_dir
         if local_wheels_dir and not local_wheels_dir.is_dir():
@@ -87,29 +88,37 @@ class WheelCache:
     ) -> list[Path]:
         """Download the wheels that a node needs to install ``wheel`` and ``requirements``, and return their paths.
 
-        Packages that the node already has keep their versions, because changing them could break Ray. Raises
+        Packages that the node already has keep their versions, unless they are replaceable. Raises
         DeploymentError if the requirements need another version of such a package. The result is cached until the
         requirements change.
         """
         project_name = normalize_package_name(wheel.name) if wheel else ""
+        replaceable = Replaceable.read(self._replaceable_packages)
         packages_to_keep = tuple(
-            package for package in platform.installed if package[0] not in {*self._replaceable_packages, project_name}
+            package for package in platform.installed if package[0] not in {*replaceable.names, project_name}
         )
         platform = replace(platform, installed=packages_to_keep)
         fingerprint = f"{wheel.name}{wheel.requires}" if wheel else ""
         # The prefix invalidates entries from earlier releases, which may have a package from the wrong source.
-        cache_key = f"locked-2{fingerprint}{requirements}{platform}{self._fingerprint_local_wheels()}"
+        cache_key = f"locked-2{fingerprint}{requirements}{platform}{replaceable}{self._fingerprint_local_wheels()}"
 
         def lock_and_download(directory: Path) -> None:
             own = [f"{project_name} @ {wheel.path.absolute().as_uri()}"] if wheel else []
             wanted = ", ".join([*(str(project.file) for project in requirements.projects), *requirements.names])
             task = f"resolve what {wheel.path.name} needs" if wheel else f"resolve {wanted or 'the requirements'}"
             everything = replace(requirements, specifiers=(*requirements.specifiers, *own))
-            lock = lock_requirements(everything, platform, self.index_settings, task)
+            warnings: list[str] = []
+            resolver = Resolver(platform, self.index_settings, task)
+            lock = lock_requirements(everything, resolver, replaceable, warnings.append)
             lock.pop(project_name, None)
             paths = [package.local_path for package in lock.values() if package.has_own_source and package.local_path]
             watched = [*paths, *(path for project in requirements.projects for path in project.directories)]
-            record = {"local": paths, "watched": watched, "fingerprint": _fingerprint_files(watched)}
+            record = {
+                "local": paths,
+                "watched": watched,
+                "fingerprint": _fingerprint_files(watched),
+                "warnings": warnings,
+            }
             (directory / "local.json").write_text(json.dumps(record, default=str), encoding="utf-8")
             self._fetch_files(lock.values(), platform, requirements, directory)
 
@@ -119,6 +128,8 @@ class WheelCache:
             shutil.rmtree(entry_dir)
             entry_dir = self._get_or_create_entry("needed", cache_key, lock_and_download)
             record = json.loads((entry_dir / "local.json").read_bytes())
+        for warning in record["warnings"]:
+            self._report(warning)
         trees = [self._read_tree(path) for path in map(Path, record["local"]) if path.is_dir()]
         return [
             *sorted(entry_dir.glob("*.whl")),

@@ -1,7 +1,9 @@
 """A node gets what the project's own tool installs, or the deployment is refused."""
 
 import base64
+import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -14,7 +16,10 @@ from threading import Thread
 
 import pytest
 
+from sage_cluster import ConfigManager
 from sage_cluster.config.schema import Config
+from sage_cluster.deployment.requirements import read_requirements
+from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.errors import DeploymentError
 from tests.support.indexes import THIS_MACHINE, Indexes, commit_all, list_sent, make_source_project
 from tests.support.programs import make_program
@@ -395,3 +400,80 @@ def test_a_password_in_a_git_url_reaches_no_command_line(tmp_path, indexes, prot
     assert list_sent(indexes.package(requirements=[f"fork @ git+{url}/fork/.git@1.0"])) == ["fork-1.0"]
     assert "remote-http" in trace.read_text()
     assert [line for line in trace.read_text().splitlines() if "p%40ss" in line or "p@ss" in line] == []
+
+
+@pytest.mark.slow
+def test_a_lock_wins_with_the_file_of_config_init_except_over_a_special_build(tmp_path, indexes, locked):
+    (config := ConfigManager(tmp_path / "init.yaml")).create_default_config()
+    package = partial(indexes.package, None, [locked / "uv.lock"], replaceable=config.load().deploy.replaceable)
+    assert list_sent(package(with_installed(lib="2.0"))) == ["lib-1.0"]
+    assert list_sent(package(with_installed(lib="1.0+cu124"))) == []
+    with pytest.raises(DeploymentError, match=r'lib==2.0\+cu124\n.*\["\*", "lib"\]'):
+        package(with_installed(lib="2.0+cu124"))
+
+
+def lay_out_lock(indexes, *names):
+    """Write a Poetry project that locks version 1.0 of each package."""
+    lock = "".join(f'[[package]]\nname = "{name}"\nversion = "1.0"\n' for name in names)
+    return lay_out_poetry(indexes, "".join(f'{name} = "*"\n' for name in names), lock)
+
+
+@pytest.mark.slow
+def test_the_refusal_of_a_lock_is_short_and_its_command_helps(indexes):
+    versions = {f"lib{number}": "2.0" for number in range(9)} | {"torch": "2.9+cu124"}
+    for name in versions:
+        indexes.add("public", name, "1.0")
+    package = partial(indexes.package, None, lay_out_lock(indexes, *versions), with_installed(**versions))
+    with pytest.raises(DeploymentError, match=r"(?s)cu124.*7 more") as caught:
+        package()
+    assert len(str(caught.value).splitlines()) == 5
+    (value,) = shlex.split(caught.value.fix.partition("sage-cluster config set deploy.replaceable")[2])
+    assert len(list_sent(package(replaceable=json.loads(value)))) == len(versions)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("entry", ["L*", "app/poetry.lock", "names.txt"])
+def test_a_pattern_or_file_replaces_only_packages_that_differ(tmp_path, indexes, monkeypatch, entry):
+    monkeypatch.chdir(lay_out(tmp_path, {"names.txt": "lib==1.0\nlocal"}))
+    lock, node = lay_out_lock(indexes, "lib", "local"), with_installed(lib="2.0", local="1.0")
+    assert list_sent(indexes.package(None, lock, node, replaceable=[entry])) == ["lib-1.0"]
+
+
+@pytest.mark.parametrize("entry", ["lib>=2", "lib, fork", "absent.txt"])
+def test_a_replaceable_entry_without_effect_is_refused(indexes, entry):
+    with pytest.raises(DeploymentError, match=entry):
+        indexes.package(requirements=["lib"], replaceable=[entry])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_lock", [True, False])
+def test_rays_dependencies_change_only_to_fit_a_replaced_package(tmp_path, indexes, has_lock):
+    indexes.add("public", "ray", "2.61.0", requires=("fork", "model\nProvides-Extra: default"))
+    indexes.add("public", "fork", "1.0")
+    for version in ("1.0", "2.0"):
+        indexes.add("public", "model", version, requires=(f"lib>={version}",))
+    app = make_source_project(tmp_path / "app", ["lib<2", "member"], '[tool.uv.sources]\nmember.path = "member"')
+    make_source_project(app / "member")
+    if has_lock:
+        run("uv", "lock", cwd=app)
+    node = with_installed(ray="2.61.0", fork="1.0", model="2.0", lib="2.0")
+    package = indexes.package(None, [app / "pyproject.toml"], node, replaceable=["*"])
+    assert list_sent(package) == ["lib-1.0", "member-1.0", "model-1.0"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "problem"), [("ray", "cannot replace Ray"), ("lib", "depends on lib>=2")])
+def test_a_lock_does_not_win_over_ray(indexes, name, problem):
+    for version in ("1.0", "2.61.0"):
+        indexes.add("public", "ray", version, requires=("lib>=2\nProvides-Extra: default",))
+    with pytest.raises(DeploymentError, match=problem):
+        indexes.package(None, lay_out_lock(indexes, name), with_installed(ray="2.61.0", lib="2.0"), replaceable=["*"])
+
+
+@pytest.mark.slow
+def test_a_ray_that_no_index_has_is_reported_at_each_deployment(tmp_path, indexes):
+    messages, node = [], with_installed(ray="3.0.0.dev0", lib="2.0")
+    cache = WheelCache(tmp_path / "cache", None, ["*"], report=messages.append)
+    for _ in range(2):
+        assert len(cache.fetch_dependencies(None, node, read_requirements(["lib<2"]))) == 1
+    assert sum("not checked against Ray" in message for message in messages) == 2
