@@ -17,6 +17,7 @@ from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.on_node.start import STAGE_ACCEPTING_WORKERS, STAGE_RAY_START_RUNNING
 from sage_cluster.operations.operations import run_and_collect_results
+from sage_cluster.provisioning.prepare import StartKind
 from sage_cluster.steps.head import HeadStartResult, start_head
 from sage_cluster.steps.held_starts import PreparedWorkerStarts
 from sage_cluster.steps.worker_steps import WorkerSteps
@@ -84,10 +85,11 @@ class HeadAndWorkersStarter:
 
     def _start_workers(self, prepared_starts: PreparedWorkerStarts | None) -> OperationResult:
         worker_steps, restart_disconnected = WorkerSteps(self._context), self._request.recover
+        kind = StartKind.RESUME if self._request.keeps_release else StartKind.START
         result = run_and_collect_results(
             "start workers",
             lambda: worker_steps.start(
-                self._workers, restart_disconnected=restart_disconnected, prepared_starts=prepared_starts
+                self._workers, kind=kind, restart_disconnected=restart_disconnected, prepared_starts=prepared_starts
             ),
         )
         self._context.membership.mark_wanted(node.name for node in result.nodes)  # failures may be just a partition
