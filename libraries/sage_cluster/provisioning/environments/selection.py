@@ -16,7 +16,7 @@ from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.provisioning.environments.image import ImageEnvironment
 from sage_cluster.provisioning.environments.managed import ManagedEnvironment
 from sage_cluster.provisioning.environments.own import Environment
-from sage_cluster.provisioning.releases import RELEASES_KEY_PREFIX
+from sage_cluster.provisioning.releases import RELEASES_KEY_PREFIX, ReleaseTracker
 
 
 def open_environment(context: ClusterContext) -> Environment:
@@ -38,9 +38,13 @@ def resolve_requested_environment(context: ClusterContext, *, dry_run: bool = Fa
 
 
 def select_first_environment(context: ClusterContext) -> None:
-    """Select the configured environment for a stopped cluster that has never had one."""
+    """Select the configured environment for a stopped cluster that has never had one, nor a release.
+
+    Any other cluster switches in a start, which carries its code over.
+    """
     is_new = context.config.load().uses_managed_environment and not context.config.compare().environment_selection
-    if is_new and not is_head_running(context):
+    releases = ReleaseTracker(context, context.config.load())
+    if is_new and not (releases.record or releases.is_cluster_wanted() or is_head_running(context)):
         name = resolve_requested_environment(context).name
         save_selection(context, EnvironmentSelection(current=name, is_proven=False))
 
