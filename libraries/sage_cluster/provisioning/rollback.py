@@ -12,6 +12,7 @@ from sage_cluster.model import NodeResult, OperationResult
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.parallel import run_on_nodes
 from sage_cluster.provisioning.copying import ReleaseCopier
+from sage_cluster.provisioning.environments.selection import open_environment
 from sage_cluster.provisioning.release_record import Assignment, Inventories, Release, ReleaseRecord, get_package_name
 from sage_cluster.provisioning.releases import ReleaseTracker
 
@@ -55,8 +56,11 @@ def _roll_back_together(context: ClusterContext, releases: ReleaseTracker, recor
     before, copier, release = releases.record, ReleaseCopier(context, releases, releases), record.deployed.default
     releases.update(lambda _: record)
     context.coordinator.publish_shared_config()  # whoever repeats this command must not go back further
+    environment = open_environment(context)
 
     def switch(node: RayNode) -> Mapping[str, object]:
+        if environment.install(node, dry_run=False):  # the node was wiped, or missed an upgrade
+            environment.activate_if_selected([node])
         response = copier.install(node, release, releases.query(node))
         releases.set_linked(node.name)
         return response
