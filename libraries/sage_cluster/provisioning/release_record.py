@@ -133,11 +133,12 @@ class ReleaseRecord:
         links = {**links, **{node: release.name for node, release in moved.items()}}
         head_link = links.get(members[0])
         candidates = Counter(release for release in moved.values() if head_link is None or head_link in release)
+        voters = [node for node in members if keeps_others or node in links]  # absent and wiped nodes show nothing
         record = self
         for release, _ in candidates.most_common(1):
             followers = {node for node in members if node in moved or links.get(node, "") in release}
             is_first = not (self.deployed.default or keeps_others)
-            if (is_first or 2 * len(followers) > len(members)) and not release.matches(self.deployed.default):
+            if (is_first or 2 * len(followers) > len(voters)) and not release.matches(self.deployed.default):
                 others = {node: self.deployed.get(node) for node in members if keeps_others and node not in followers}
                 deployed = Assignment(release).assign(self.deployed.exceptions | others)
                 linked = self.linked.intersection(deployed.exceptions) | followers
@@ -190,7 +191,12 @@ class ReleaseRecord:
             return self
         runs = {node: each["running"] for node, each in inventories.items() if each["running"] is not None}
         # A worker may have missed a restart, so it stands in for the head only while nothing better is recorded.
-        witness = members[0] if self or members[0] in runs else next(iter(runs), "")
+        is_recorded = self and self.deployed.default.matches(record.deployed.default)
+        witness = (
+            members[0]
+            if is_recorded or members[0] in runs
+            else min(runs, key=lambda node: runs[node] not in self.running.get(node), default="")
+        )
         if not witness:
             record = replace(record, running=record.deployed)
         elif (package := runs.get(witness)) and package not in record.running.get(witness):
