@@ -43,7 +43,7 @@ class SimulatedCluster:
     """``on_request`` is called before and after each request. Nodes that are ``away`` raise their error.
 
     Nodes that are ``broken`` fail the check before a start. ``failing`` has pairs of a node and a Ray version, such as
-    "2.61", that crashes there. ``facts`` overrides a node's PLATFORM.
+    "2.61", that crashes there. ``facts`` overrides a node's PLATFORM. Nodes in ``failing_imports`` refuse releases.
     """
 
     def __init__(self, directory, monkeypatch):
@@ -52,6 +52,7 @@ class SimulatedCluster:
         self.away = {}
         self.broken = set()
         self.failing = set()
+        self.failing_imports = set()
         self.facts = defaultdict(dict)
         self.command_lines = []
         self._patch_versions = count()
@@ -82,7 +83,7 @@ class SimulatedCluster:
             (export, "query_python_info", self._query_python_info),
             (inventory, "find_session_processes", self._find_processes),
             (deploy, "sync_file_system", lambda _: None),
-            (install, "check_imports", lambda *_, **__: None),
+            (install, "check_imports", self._check_imports),
             (store, "sync_file_system", lambda _: None),
             (store, "list_process_pythonpaths", lambda: [self._raylet["pythonpath"]] if self._raylet else []),
             (store, "find_session_processes", self._find_processes),
@@ -206,6 +207,10 @@ class SimulatedCluster:
         python, ray = re.findall(r"\d+\.\d+\.\d+", environment.name) or ("3.11.7", "2.61.0")
         platform = PLATFORM | self.facts[environment.node]
         return {"python": python, "implementation": "cp", "installed": [("ray", ray)], **platform}
+
+    def _check_imports(self, _directory, manifest, environment, *_):
+        if environment.node in self.failing_imports:
+            raise store.DeployError(f"{manifest['name']} does not work on this node")
 
     def _resolve_lockfile(self, python, ray, _):
         python, ray = (one if one.count(".") == 2 else f"{one}.{next(self._patch_versions)}" for one in (python, ray))
