@@ -14,8 +14,8 @@ from SageLibrary.listeners.idle_at_when import NO_OP_MODE_ENV_VAR, NoOpWhenStepL
 DISABLED_OPERATIONS_DEFECT = Defect(
     name="operations do nothing and say that they worked",
     file="operations/operations.py",
-    find=".label, work, ",
-    put=f".label, tuple if __import__('os').environ.get('{NO_OP_MODE_ENV_VAR}') else work, ",
+    find=".label, run_work, ",
+    put=f".label, tuple if __import__('os').environ.get('{NO_OP_MODE_ENV_VAR}') else run_work, ",
     harm="Nothing that is asked for happens.",
     caught_by="",
 )
