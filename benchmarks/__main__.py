@@ -140,7 +140,7 @@ def fanout_command(lab: str, workers: int, repeat: int, quick: bool) -> None:
 
 @main.command("fanout-client")
 @click.argument("lab")
-@click.argument("client", type=click.Choice((*fanout.PYTHON_CLIENT_NAMES, fanout.ANSIBLE_CLIENT)))
+@click.argument("client", type=click.Choice(fanout.PYTHON_CLIENT_NAMES))
 @click.argument("kind", type=click.Choice(("fresh", "warm")))
 @click.argument("count", type=click.IntRange(min=1))
 def fanout_client_command(lab: str, client: str, kind: str, count: int) -> None:

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-import sys
 from dataclasses import replace
 from itertools import cycle, islice
-from pathlib import Path
 from typing import Any
 
 from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
-from benchmarks.fanout_ansible import run_ansible
 from benchmarks.lab import log, run_in_subprocess
 from benchmarks.samples import Sample, measure_call, order_variants_for_round
 from sage_cluster import ConfigManager
 from sage_lab import Lab, Topology
 
 PYTHON_CLIENT_NAMES = ("ours", "asyncssh", "parallel-ssh")
-ANSIBLE_CLIENT = "ansible"
-ANSIBLE_PLAYBOOK_EXECUTABLE = Path(sys.prefix) / "bin" / "ansible-playbook"
 CONNECTION_CASES = (("fresh", 50), ("fresh", 200), ("warm", 50))
 QUICK_CONNECTION_CASES = (("fresh", 50), ("warm", 50))
 CLIENT_TIMEOUT_SECONDS = 120.0
@@ -32,20 +27,19 @@ def measure_fanout(lab_name: str, workers: int, repeat: int, cases: tuple[tuple[
     "asyncssh fresh 50".
     """
     samples: list[Sample] = []
-    clients = (*PYTHON_CLIENT_NAMES, *([ANSIBLE_CLIENT] if ANSIBLE_PLAYBOOK_EXECUTABLE.exists() else []))
     lab = Lab.up(Topology.of(workers=workers), name=lab_name, report=log)
     try:
         for round_index in range(repeat):
             for connection_kind, connection_count in cases:
                 wait_for_idle_cpu(lab.name)
-                for client in order_variants_for_round(clients, round_index):
+                for client in order_variants_for_round(PYTHON_CLIENT_NAMES, round_index):
                     samples.append(_measure_in_subprocess(lab, round_index, client, connection_kind, connection_count))
                     log(f"fan-out, round {round_index + 1}, {samples[-1].way}: {samples[-1].seconds:.3f} s")
     finally:
         lab.down()
     return {
         "nodes": workers,
-        "clients": clients,
+        "clients": PYTHON_CLIENT_NAMES,
         "cases": [f"{connection_kind} {connection_count}" for connection_kind, connection_count in cases],
         "samples": [sample.to_dict() for sample in samples],
     }
@@ -53,14 +47,12 @@ def measure_fanout(lab_name: str, workers: int, repeat: int, cases: tuple[tuple[
 
 def run_client(lab_name: str, client: str, connection_kind: str, connection_count: int) -> dict[str, Any]:
     """Benchmark one SSH client against a running lab, in this process. Return the wall and CPU time in seconds."""
-    from benchmarks.fanout_clients import CLIENT_RUNNERS, CONCURRENCY  # noqa: PLC0415 - imports gevent, so it is loaded late
+    from benchmarks.fanout_clients import CLIENT_RUNNERS  # noqa: PLC0415 - imports gevent, so it is loaded late
 
     lab = Lab.attach(lab_name)
     lab.enter()
     ssh_config = ConfigManager(lab.config_path).load().ssh
     hosts = list(islice(cycle(node.name for node in lab.nodes if node.role == "worker"), connection_count))
-    if client == ANSIBLE_CLIENT:
-        return run_ansible(ANSIBLE_PLAYBOOK_EXECUTABLE, ssh_config, hosts, connection_kind == "warm", CONCURRENCY)
     timing, exit_codes = CLIENT_RUNNERS[client](ssh_config, hosts, connection_kind == "warm")
     if exit_codes != [0] * connection_count:
         raise BenchmarkError(f"exit statuses {exit_codes}", where=client, fix="every connection must run its command")
