@@ -25,7 +25,7 @@ class StallMonitor(threading.Thread):
     def __init__(self, get_starved_seconds: Callable[[], float] = float) -> None:
         super().__init__(name="pulse", daemon=True)
         self._stop_requested = threading.Event()
-        self._longest_stall_seconds = self._stalled_seconds = 0.0
+        self._stalled_seconds = 0.0
         self._get_starved_seconds = get_starved_seconds
         self._last_wakeup = time.monotonic()
         self._samples = deque([(self._last_wakeup, get_starved_seconds(), 0.0)], maxlen=MAX_LOST_TIME_SAMPLES)
@@ -34,7 +34,6 @@ class StallMonitor(threading.Thread):
         while not self._stop_requested.wait(WAKEUP_INTERVAL_SECONDS):
             now = time.monotonic()
             seconds_late, self._last_wakeup = now - self._last_wakeup - WAKEUP_INTERVAL_SECONDS, now
-            self._longest_stall_seconds = max(self._longest_stall_seconds, seconds_late)
             self._stalled_seconds += seconds_late if seconds_late > STALL_THRESHOLD_SECONDS else 0.0
             if now - self._samples[-1][0] >= SAMPLE_INTERVAL_SECONDS:
                 self._samples.append((now, self._get_starved_seconds(), self._stalled_seconds))
@@ -42,14 +41,6 @@ class StallMonitor(threading.Thread):
     def stop(self) -> None:
         self._stop_requested.set()
         self.join()
-
-    def reset_longest_stall(self) -> None:
-        """Start a new measurement by resetting the longest recorded stall to zero."""
-        self._longest_stall_seconds = 0.0
-
-    def get_longest_stall_seconds(self) -> float:
-        """Return the duration in seconds of the longest stall since `reset_longest_stall` was called."""
-        return self._longest_stall_seconds
 
     def subtract_lost_time(self, start_time: float, seconds: float) -> float:
         """Return the length of an interval in seconds, minus the time lost to host stalls and CPU starvation.

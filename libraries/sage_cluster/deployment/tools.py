@@ -18,7 +18,6 @@ TOOL_TIMEOUT_SECONDS = 900.0
 MAX_ERROR_OUTPUT_LINES = 15
 PIP_COMMAND = (sys.executable, "-P", "-m", "pip", "--no-input", "--disable-pip-version-check")
 UV_COMMAND = (sys.executable, "-P", "-m", "uv", "--color=never", "--no-python-downloads", "--system-certs")
-run_subprocess: Callable[..., subprocess.CompletedProcess[str]] = subprocess.run
 FETCH_PREFIX_VARIABLE = "SAGE_FETCH_PREFIX"
 """The environment variable with a command that is put before each tool, to run it where it reaches the indexes."""
 LAB_ADVICE = "a lab reaches no package index; if one is needed, run: sage-lab exec --with-index -- sage-cluster ..."
@@ -41,7 +40,7 @@ def run_tool(
     if os.environ.get("SAGE_LAB") and os.environ.get("SAGE_CONFIG") and not prefix:  # as `sage-lab exec` sets them
         error_advice = f"{error_advice}; {LAB_ADVICE}"
     try:
-        result = run_subprocess(
+        result = subprocess.run(
             [*shlex.split(prefix), *argv],
             env={name: value for name, value in environ.items() if value is not None},
             stdin=subprocess.DEVNULL,
@@ -50,6 +49,7 @@ def run_tool(
             errors="replace",
             timeout=TOOL_TIMEOUT_SECONDS,
             cwd=cwd,
+            check=False,
         )
     except subprocess.TimeoutExpired as error:
         raise DeploymentError(

@@ -7,7 +7,7 @@ import os
 import time
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Literal
+from typing import Literal
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY
 
@@ -48,12 +48,3 @@ def append_fault_event(
     finally:
         os.close(descriptor)
     return now
-
-
-def read_fault_events(lab_directory: Path) -> list[dict[str, Any]]:
-    """Return all events in the fault log, oldest first. The list is empty if no fault has been injected yet."""
-    try:
-        text = (lab_directory / EVENT_LOG_FILE_NAME).read_text(encoding="utf-8")
-    except FileNotFoundError:
-        return []
-    return [json.loads(line) for line in text.splitlines()]

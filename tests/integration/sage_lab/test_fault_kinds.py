@@ -22,12 +22,12 @@ from sage_lab.faults import (
     active,
     catalogue,
     compare,
-    events,
     inject,
     kind_of,
     snapshot,
 )
 from sage_lab.faults.options import resolve_options
+from tests.support.fault_events import read_fault_events
 
 pytestmark = pytest.mark.lab
 
@@ -203,7 +203,7 @@ def test_a_fault_takes_effect_and_heals_without_residue(lab: Lab, before: Residu
     assert active(lab) == []
     assert fault.heal() == 0.0
     assert left_of(lab, before, booted) == []
-    names = [event["event"] for event in events.read_fault_events(lab.directory) if event["fault"] == fault.id]
+    names = [event["event"] for event in read_fault_events(lab.directory) if event["fault"] == fault.id]
     assert names == ["inject", "effective", "heal", "healed"]
     if during is not None:
         assert f"{NODE}: nftables table left: sage_fault_{fault.id}" in map(str, compare(before, during))
@@ -214,7 +214,7 @@ def test_a_fault_without_its_target_is_inconclusive_and_leaves_nothing(lab: Lab)
     with pytest.raises(FaultNotEffectiveError, match="no raylet process of user sage runs here"):
         inject(lab, FaultKind.RAYLET_KILLED, NODE)
     assert active(lab) == []
-    assert events.read_fault_events(lab.directory)[-1]["event"] == "ineffective"
+    assert read_fault_events(lab.directory)[-1]["event"] == "ineffective"
     assert compare(before, snapshot(lab)) == []
 
 

@@ -8,9 +8,10 @@ from pathlib import Path
 import pytest
 
 from sage_lab import Lab, NodeStateError, Topology, sweep
-from sage_lab.faults import FaultKind, active, compare, events, heal_all, inject, snapshot
+from sage_lab.faults import FaultKind, active, compare, heal_all, inject, snapshot
 from sage_lab.ledger import Ledger
 from sage_lab.topology import GIB, MIB
+from tests.support.fault_events import read_fault_events
 from tests.support.waiting import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.smoke]
@@ -19,6 +20,7 @@ NODE = "worker-2"
 INJECTOR = """
 import sys, time
 from sage_lab import Lab
+from tests.support.fault_events import read_fault_events
 from sage_lab.faults import inject
 inject(Lab.attach(sys.argv[1]), sys.argv[2], sys.argv[3], lease=3.0)
 print("injected", flush=True)
@@ -57,7 +59,7 @@ def test_a_lease_of_the_lab_heals_after_the_injector_was_killed(lab: Lab) -> Non
         lab.run(NODE, ["true"])
     wait_for(lambda: active(lab), [], 15)
     assert lab.run(NODE, ["true"]).returncode == 0
-    assert events.read_fault_events(lab.directory)[-1]["event"] == "healed"
+    assert read_fault_events(lab.directory)[-1]["event"] == "healed"
 
 
 def test_sigterm_makes_the_inject_command_heal_its_fault(lab):

@@ -8,14 +8,14 @@ import sys
 import time
 
 PROGRAM = """
-import sys
+import sys, time
 from SageLibrary.observers.host_stall import StallMonitor
 pulse = StallMonitor()
 pulse.start()
-pulse.reset_longest_stall()
+began = time.monotonic()
 print("ready", flush=True)
 sys.stdin.readline()
-print(pulse.get_longest_stall_seconds(), flush=True)
+print(pulse.seconds_lost_since(began), flush=True)
 pulse.stop()
 """
 

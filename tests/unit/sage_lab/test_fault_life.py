@@ -21,11 +21,11 @@ from sage_lab.faults import (
     FaultState,
     Kind,
     active,
-    events,
     fault,
     heal_all,
 )
 from sage_lab.faults.kinds import Options, Plan
+from tests.support.fault_events import read_fault_events
 
 
 @dataclass
@@ -78,7 +78,7 @@ def set_up(lab: Lab, means: Any) -> Fault:
 
 
 def event_names(lab: Lab) -> list[str]:
-    return [event["event"] for event in events.read_fault_events(lab.directory)]
+    return [event["event"] for event in read_fault_events(lab.directory)]
 
 
 def test_from_prepared_to_healed(lab: Lab, means: Noting) -> None:
@@ -92,9 +92,7 @@ def test_from_prepared_to_healed(lab: Lab, means: Noting) -> None:
     assert one.state is FaultState.HEALED
     assert means.calls == ["inject head", "heal head"]
     assert event_names(lab) == ["inject", "effective", "heal", "healed"]
-    assert events.read_fault_events(lab.directory)[1]["injected_at"] == {"head": 1.5}, (
-        "the key by which recordings find it"
-    )
+    assert read_fault_events(lab.directory)[1]["injected_at"] == {"head": 1.5}, "the key by which recordings find it"
 
 
 def test_only_a_prepared_fault_can_be_injected(lab: Lab, means: Noting) -> None:

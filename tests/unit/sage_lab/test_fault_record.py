@@ -9,6 +9,7 @@ from sage_lab.faults import FaultError, FaultKind, events, record
 from sage_lab.faults.on_node import processes
 from sage_lab.faults.record import FaultRecord
 from sage_lab.ledger import Ledger
+from tests.support.fault_events import read_fault_events
 
 ONE = FaultRecord("aa", FaultKind.ISOLATED, ("worker-1",), {}, 300.0, {"worker-1": {"table": "sage_fault_aa"}})
 TWO = FaultRecord("bb", FaultKind.LOSSY, ("head", "worker-1"), {"percent": 5.0}, 60.0)
@@ -59,7 +60,7 @@ def test_a_sweep_discards_a_fault_and_ends_its_watcher_by_pid_and_start_time(tmp
 def test_events_are_lines_in_order(tmp_path: Path) -> None:
     first = events.append_fault_event(tmp_path, "inject", "aa", "isolated", ("worker-1",))
     events.append_fault_event(tmp_path, "effective", "aa", "isolated", ("worker-1",), seconds=0.5)
-    inject, effective = events.read_fault_events(tmp_path)
+    inject, effective = read_fault_events(tmp_path)
     assert (inject["event"], inject["monotonic"], inject["targets"]) == ("inject", first, ["worker-1"])
     assert (effective["seconds"], effective["kind"], effective["fault"]) == (0.5, "isolated", "aa")
     assert inject["time"].endswith("+00:00")
