@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import subprocess
 import sys
+from functools import partial
 
 import psutil
 import pytest
@@ -13,15 +15,24 @@ import pytest
 import sage_cli
 import sage_cluster
 from sage_cluster import NodeState
+from sage_cluster.state.paths import StatePaths
 from sage_lab.faults import cluster_processes
 from tests.releases import RELEASES
-from tests.releases.checkout import Checkout, is_in_history
+from tests.releases.checkout import PROJECT, Checkout, is_in_history
 from tests.support.nodes import COMMANDS
 from tests.support.waiting import wait_for
 from tests.support.wheels import make_wheel
 
 pytestmark = pytest.mark.lab
 NODES = ("head", "worker-1", "worker-2")
+BEFORE_0_4 = ("66722af", "92c9b62", "91d74fc", "8cfc6ed")
+
+
+def forget_record(lab, config):
+    """Before an upgrade, neither the nodes nor the controller have anything that today's code has recorded."""
+    StatePaths.for_config(config.path).definition.unlink(missing_ok=True)
+    for node in (*NODES, "new-worker"):
+        lab.run(node, ["sh", "-c", "rm -rf ~/.sage/state/*-cluster-*"], user="sage")
 
 
 @pytest.fixture(params=RELEASES)
@@ -31,8 +42,7 @@ def old_supervisor(request, lab, cluster_manager, tmp_path):
         pytest.skip(f"the commit {request.param} is not in this clone: git fetch --unshallow")
     config = cluster_manager.config
     assert cluster_manager.stop_cluster().success
-    for node in NODES:  # before an upgrade, nodes have no settings that today's code has recorded
-        lab.run(node, ["sh", "-c", "rm -rf ~/.sage/state/*-cluster-*"], user="sage")
+    forget_record(lab, config)
     for key in ("head.temp_dir", "worker.temp_dir", "format_version", "recovery"):
         config.unset(key)
     if request.param == "66722af":  # it cannot start Ray 2.61, which requires a token by default
@@ -61,10 +71,12 @@ def has_ended(process):
     return not process.is_running() or process.status() == psutil.STATUS_ZOMBIE
 
 
-def test_status_start_repair_rollback_and_stop(lab, cluster_manager, old_supervisor):
+def test_status_start_repair_rollback_and_stop(request, lab, cluster_manager, old_supervisor):
     cluster, before = cluster_manager, raylets(cluster_manager)
     assert tuple(before) == NODES
-    assert "nothing is repaired until sage-cluster start" in " ".join(cluster.status_cluster().warnings)
+    warnings = " ".join(cluster.status_cluster().warnings)
+    assert "sage-cluster start replaces it" in warnings
+    assert ("nothing is repaired" in warnings) == (request.node.callspec.params["old_supervisor"] in BEFORE_0_4)
 
     result = cluster.start_cluster()
     assert result.success, result.message
@@ -179,3 +191,93 @@ def test_a_colleague_with_release_0_3_rolls_back_to_shared_dependencies(lab, clu
     finally:
         for node in NODES:
             lab.run(node, ["sh", "-c", "rm -rf ~/.sage/deploy ~/.sage/config.yaml"], user="sage")
+
+
+@pytest.fixture
+def run_0_4(lab, cluster_manager, tmp_path):
+    """Runs a command of release 0.4.0 on a configuration file. The cluster is stopped, and has no record yet."""
+    if not is_in_history("167372f"):
+        pytest.skip("the commit 167372f is not in this clone: git fetch --unshallow")
+    release = Checkout("167372f", tmp_path / "release")
+    assert cluster_manager.stop_cluster().success
+    cluster_manager.config.set("recovery.enabled", True)
+    cluster_manager.config.set("deploy.cache", str(tmp_path / "cache"))
+    forget_record(lab, cluster_manager.config)
+    yield partial(release.run, *release.command("sage-cluster"), "--wait", "60", "--config")
+    cluster_manager.stop_cluster(force=True, wait=60)
+    for node in (*NODES, "new-worker"):
+        lab.run(node, ["sh", "-c", "rm -rf ~/.sage/deploy ~/.sage/config.yaml"], user="sage")
+
+
+def make_version(directory, word):
+    return make_wheel(directory / word, {"greeting.py": f"GREETING = '{word}'".encode()}, name="greeting")
+
+
+def ask_tasks(lab, cluster):
+    """Return the version that a task imports, by node."""
+    script = (PROJECT / "resources/jobs/greeting_on_every_node.py").read_text()
+    program = f"import os; os.environ.update({cluster.head.client_environ()!r})\n{script}"
+    command = [cluster.config.get("head.python_path"), "-", f"{lab.node('head').cluster_address}:6379"]
+    result = lab.run("head", command, user="sage", timeout=90, stdin=program)
+    assert result.stdout, result.stderr
+    return json.loads(result.stdout.splitlines()[-1])
+
+
+def crash_and_await_repair(cluster, worker):
+    def states():
+        return {view["state"] for view in cluster.supervision.states().values()}
+
+    wait_for(states, {"running"}, 60)
+    before = raylets(cluster)[worker]
+    cluster.workers.simulate_failure(worker)
+    wait_for(lambda: raylets(cluster).get(worker) not in {None, before}, True, 90)
+    wait_for(states, {"running"}, 30)
+
+
+def test_the_code_of_a_running_0_4_cluster_is_adopted(lab, cluster_manager, run_0_4, tmp_path):
+    cluster, path = cluster_manager, cluster_manager.config.path
+    run_0_4(path, "deploy", "--project", make_version(tmp_path, "running"))
+    run_0_4(path, "start")
+    run_0_4(path, "deploy", "--project", make_version(tmp_path, "pending"))
+    for word in ("running", "pending", "cache"):  # only the nodes have the code
+        shutil.rmtree(tmp_path / word)
+    before = raylets(cluster)
+    assert cluster.status_cluster().restart_pending
+
+    assert cluster.start_cluster(wait=60).message == ""
+    try:
+        result = cluster.scale_cluster("add", "new-worker:22", wait=60)
+        assert result.success, result.message
+        assert before.items() < raylets(cluster).items(), "Ray is not restarted"
+        assert ask_tasks(lab, cluster) == dict.fromkeys((*NODES, "new-worker"), "running")
+
+        assert cluster.restart_cluster(wait=60).message == ""
+        assert ask_tasks(lab, cluster) == dict.fromkeys((*NODES, "new-worker"), "pending")
+        assert cluster.status_cluster().warnings == ()
+    finally:
+        cluster.scale_cluster("remove", "new-worker:22", wait=60)
+
+
+def test_the_deployments_of_a_0_4_colleague_are_not_undone(lab, cluster_manager, run_0_4, tmp_path):
+    cluster = cluster_manager
+    assert cluster.deployment.deploy(project=make_version(tmp_path, "ours")).success
+    assert cluster.start_cluster().success
+    colleague = partial(run_0_4, shutil.copy(cluster.config.path, tmp_path / "colleague.yaml"))
+
+    def check_repair_and_start(*, running, deployed):
+        crash_and_await_repair(cluster, "worker-1")
+        assert cluster.workers.stop_workers(names=["worker-2"], wait=60).success
+        assert cluster.start_cluster(wait=60).success
+        assert ask_tasks(lab, cluster) == dict.fromkeys(NODES, running)
+        for node in NODES:
+            assert deployed in lab.run(node, ["cat", "/home/sage/.sage/deploy/current/site/greeting.py"]).stdout, node
+        assert cluster.status_cluster().restart_pending == (running != deployed)
+
+    colleague("deploy", "--project", make_version(tmp_path, "theirs"))
+    check_repair_and_start(running="ours", deployed="theirs")
+    colleague("restart")
+    check_repair_and_start(running="theirs", deployed="theirs")
+    colleague("deploy", "--rollback")
+    check_repair_and_start(running="theirs", deployed="ours")
+    assert cluster.restart_cluster(wait=60).message == ""
+    assert ask_tasks(lab, cluster) == dict.fromkeys(NODES, "ours")
