@@ -266,12 +266,13 @@ Concurrent Deployment Is Refused
 
 The Project Is Deployed To A New Worker Before The Worker Joins
     [Documentation]    Workers on which the deployment fails are reported by name, do not join, and do not block others.
-    Given Deploy The Example Project With Greeting Text    Hello
+    Given The Cluster Is Stopped
+    And Deploy The Example Project With Greeting Text    Hello
     And The Cluster Is Running
     And Stop Workers    worker-2
     And Configure    ssh.workers.1.sage_home    /proc/nowhere
     And Configure    worker.env    {PYTHONPATH: /an/old/copy}
-    Then Command Should Exit With    0    scale add new-worker --dry-run    deploy /
+    Then Command Should Exit With    0    scale add new-worker --dry-run    copy the release
     When Scale The Cluster    add    new-worker    worker-2    no-such-node    no-such-node:2222
     Then The Operation Should Fail    /proc/nowhere    no-such-node: the name    [no-such-node]:2222: the name
     And The Active Workers Should Be    worker-1    new-worker
