@@ -86,6 +86,7 @@ class ReleaseRecord:
     ``linked`` names the nodes whose ``current`` link was last seen at their deployed release. If such a link has moved,
     a controller that keeps no record has deployed; any other node has only missed a deployment. ``history`` has the
     releases to roll back to, oldest first. ``rollback`` is set if a rollback, with this id, chose the deployed release.
+    ``undone`` has the packages that were rolled back, which a node that joined late may take for its previous ones.
 
     In all methods, ``members`` are the names of the cluster's nodes, beginning with the head.
     """
@@ -95,6 +96,7 @@ class ReleaseRecord:
     linked: frozenset[str] = frozenset()
     history: tuple[Release, ...] = ()
     rollback: str | None = None
+    undone: tuple[str, ...] = ()
 
     def __bool__(self) -> bool:
         return bool(self.deployed)
@@ -114,7 +116,17 @@ class ReleaseRecord:
         if former.matches(release):
             release = replace(release, packages=max(former.packages, release.packages, key=len))
         running = replace(self.running, default=release) if self.running.default.matches(release) else self.running
-        return ReleaseRecord(Assignment(release), running, frozenset(linked), history[-MAX_HISTORY_LENGTH:])
+        return ReleaseRecord(
+            Assignment(release), running, frozenset(linked), history[-MAX_HISTORY_LENGTH:], undone=self.undone
+        )
+
+    def roll_back(self, release: Release, operation_id: str) -> ReleaseRecord:
+        """Return the record after a rollback of the whole cluster, which no node has followed yet."""
+        position = max((index for index, each in enumerate(self.history) if each.matches(release)), default=0)
+        undone = (*self.undone, *self.deployed.default.packages)[-MAX_HISTORY_LENGTH:]
+        return ReleaseRecord(
+            Assignment(release), self.running, frozenset(), self.history[:position], operation_id, undone
+        )
 
     def relink(
         self,
@@ -142,7 +154,8 @@ class ReleaseRecord:
                 others = {node: self.deployed.get(node) for node in members if keeps_others and node not in followers}
                 deployed = Assignment(release).assign(self.deployed.exceptions | others)
                 linked = self.linked.intersection(deployed.exceptions) | followers
-                record = ReleaseRecord(deployed, self.running, linked, rollback="" if is_rollback else None)
+                record = self.roll_back(release, "") if is_rollback else self.deploy(release, ())
+                record = replace(record, deployed=deployed, linked=linked)
         return replace(record, deployed=record.deployed.assign(moved), linked=record.linked.union(moved))
 
     def restart(self, node: str, members: Sequence[str]) -> ReleaseRecord:
@@ -189,6 +202,11 @@ class ReleaseRecord:
         is_rollback = any([inventories[node]["current"]] != inventories[node]["installed"][-1:] for node in moved)
         if not (record := self.relink(moved, links, members, keeps_others=False, is_rollback=is_rollback)):
             return self
+        if not is_rollback and record.history != self.history:
+            previous = {node: get_package_name(inventories[node]["previous"]) for node in moved}
+            unseen = (name for node, name in previous.items() if name and name not in self.deployed.get(node))
+            if name := next(unseen, ""):  # there was more than one deployment
+                record = replace(record, history=(*record.history, identify(name)))
         runs = {node: each["running"] for node, each in inventories.items() if each["running"] is not None}
         # A worker may have missed a restart, so it stands in for the head only while nothing better is recorded.
         is_recorded = self and self.deployed.default.matches(record.deployed.default)

@@ -8,12 +8,13 @@ from functools import partial
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.deployment.session import NodeDeployer
+from sage_cluster.errors import DeploymentError
 from sage_cluster.model import NodeResult, OperationResult
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.parallel import run_on_nodes
 from sage_cluster.provisioning.copying import ReleaseCopier
 from sage_cluster.provisioning.environments.selection import open_environment
-from sage_cluster.provisioning.release_record import Assignment, Inventories, Release, ReleaseRecord, get_package_name
+from sage_cluster.provisioning.release_record import Inventories, Release, ReleaseRecord, get_package_name
 from sage_cluster.provisioning.releases import ReleaseTracker
 
 
@@ -45,11 +46,17 @@ def _plan_common_rollback(
     previous = Counter(
         get_package_name(each["previous"]) for node, each in inventories.items() if node in record.linked
     )
-    from_nodes = (releases.identify(name) for name, _ in previous.most_common() if name)
+    from_nodes = (releases.identify(name) for name, _ in previous.most_common() if name and name not in record.undone)
     target = record.history[-1] if record.history else next(from_nodes, Release())
     if target.matches(record.deployed.default) or not any(map(target.find_directory, inventories.values())):
+        if any(get_package_name(each["previous"]) in record.undone for each in inventories.values()):
+            raise DeploymentError(
+                f"there is no release before {record.deployed.default.name} on the nodes that answer",
+                where="cluster",
+                fix="deploy the version that you need",
+            )
         return None
-    return ReleaseRecord(Assignment(target), record.running, frozenset(), record.history[:-1], operation_id)
+    return record.roll_back(target, operation_id)
 
 
 def _roll_back_together(context: ClusterContext, releases: ReleaseTracker, record: ReleaseRecord) -> OperationResult:

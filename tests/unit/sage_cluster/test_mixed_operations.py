@@ -73,3 +73,23 @@ def test_a_node_whose_release_is_lost_stays_down_until_a_deployment_and_restart(
     assert shop.deploy("second").success
     assert shop.alice.restart_cluster().success
     assert versions(shop) == {"second"}
+
+
+def test_a_second_rollback_does_not_return_to_the_release_that_the_first_undid(shop):
+    assert shop.deploy("bad").success
+    assert shop.alice.restart_cluster().success
+    assert shop.alice.scale_cluster("add", "new").success  # it gets "first" after "bad"
+    assert shop.bob.deployment.rollback().success
+    before = shop.state()
+    assert "no release before" in shop.bob.deployment.rollback().message
+    assert shop.state() == before
+
+
+def test_rollbacks_go_through_recorded_and_unrecorded_deployments_in_order(shop):
+    assert shop.deploy("second").success
+    for code in ("third", "fourth"):
+        shop.deploy_with_earlier_release(code)
+    for code in ("third", "second", "first"):
+        assert shop.bob.deployment.rollback().success
+        assert shop.bob.restart_cluster().success
+        assert versions(shop) == {code}
