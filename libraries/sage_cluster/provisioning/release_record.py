@@ -218,7 +218,9 @@ class ReleaseRecord:
         if not witness:
             record = replace(record, running=record.deployed)
         elif (package := runs.get(witness)) and package not in record.running.get(witness):
-            is_deployed = package in record.deployed.get(witness)
+            # A release whose files were deleted under a running Ray cannot be given to another node.
+            is_gone = not Release((package,)).find_directory(inventories[witness])
+            is_deployed = is_gone or package in record.deployed.get(witness)
             record = replace(record, running=record.deployed if is_deployed else Assignment(identify(package)))
         for node, package in runs.items():
             if package and package not in record.running.get(node) and package in record.deployed.get(node):
