@@ -1,4 +1,4 @@
-"""Compares sage-cluster's SSH client with asyncssh, parallel-ssh and Ansible by running `true` on many connections."""
+"""Compares sage-cluster's SSH client with asyncssh and parallel-ssh by running `true` on many connections."""
 
 from __future__ import annotations
 
