@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
+from functools import cached_property
 from pkgutil import resolve_name
 from typing import Any
 
@@ -98,3 +100,30 @@ def _convert_to_context(args: list[Any], kwargs: dict[str, Any]) -> None:
     # Resolved by name, since the context imports this module.
     context = resolve_name("sage_cluster.context:ClusterContext").of(config_manager, **options)
     kwargs["context"] = replace(context, operations=kwargs.pop("operations", None) or context.operations)
+
+
+class FormerSharedConfigNames:
+    """The members of `SharedConfig` that release 0.4.0 used to try an environment. The managers use none of them."""
+
+    candidate_environment: str | None = None
+
+    @cached_property
+    def resolved_images(self) -> dict[str, Any]:
+        return {}
+
+    @contextmanager
+    def use_environment(self: Any, name: str) -> Iterator[None]:
+        """Deprecated: use `load_for_environment`."""
+        warn_deprecated("use_environment", "load_for_environment", stack_depth=2)
+        self.candidate_environment = name
+        self.load = lambda: self.load_for_environment(name, self.resolved_images.get(name))
+        try:
+            yield
+        finally:
+            del self.load, self.candidate_environment
+
+
+class FormerCoordinatorNames:
+    """The flag of `Coordinator` that release 0.4.0 set during a refusal, which is now a RefusedError."""
+
+    is_operation_refused = False

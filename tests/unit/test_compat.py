@@ -13,6 +13,7 @@ from click.testing import CliRunner
 import sage_lab
 from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, HeadManager, NodeState, NodeStatus, WorkerManager
 from sage_cluster.cli import main as sage_cluster
+from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.errors import NodeError
 from sage_cluster.operations.operations import OperationRunner
 from sage_lab import Capability, Lab, LabError, Topology
@@ -161,3 +162,11 @@ def test_a_run_is_recorded_by_the_former_classes(tmp_path, monkeypatch):
         recording = report.Recording(0, 1, sights=timeline.recording().sights)
         assert "head" in report.draw(recording, ident="x")
     assert '"suite": "Suite"' in (tmp_path / "all.jsonl").read_text()
+
+
+def test_an_environment_can_be_tried_as_in_release_0_4(tmp_path):
+    (path := tmp_path / "config.yaml").write_text("head: {host: head}")
+    config, name = SharedConfig(ConfigManager(path)), "python3.12.1-ray2.61.0-abcdef"
+    with pytest.warns(DeprecationWarning, match="load_for_environment"), config.use_environment(name):
+        assert config.load().environment_name == config.candidate_environment == name
+    assert (config.load().environment_name, config.candidate_environment) == ("", None)

@@ -60,15 +60,11 @@ class ExportedRelease:
         try:
             offset, path = self._spool.tell(), f"/proc/self/fd/{self._spool.fileno()}"
             if size > shutil.disk_usage(self._settings.cache).free:
-                raise OSError(0, f"it needs {size:,} free bytes")  # noqa: TRY301 - the same advice applies
+                raise self._make_cache_error(f"it needs {size:,} free bytes")
             self._request([(file.path, file.digest) for file in files.values()], self._spool.write, size)
             self._spool.flush()
         except OSError as error:
-            raise DeploymentError(
-                f"the release cannot pass through this directory: {error.strerror}",
-                where=self._settings.cache,
-                fix="make room, or name another directory in deploy.cache",
-            ) from error
+            raise self._make_cache_error(str(error.strerror)) from error
         for file in files.values():
             content, hasher = FileRange(path, offset, min(file.size, self._spool.tell() - offset)), hashlib.sha256()
             for chunk in content():
@@ -121,6 +117,13 @@ class ExportedRelease:
                 return facts
         except (NodeError, SshError) as error:
             raise self._make_error(error.what) from error
+
+    def _make_cache_error(self, problem: str) -> DeploymentError:
+        return DeploymentError(
+            f"the release cannot pass through this directory: {problem}",
+            where=self._settings.cache,
+            fix="make room, or name another directory in deploy.cache",
+        )
 
     def _make_error(self, problem: str) -> ExportError:
         return ExportError(f"its copy cannot be read: {problem}", where=self._node.name, fix="deploy again")

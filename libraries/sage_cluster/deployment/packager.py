@@ -62,6 +62,7 @@ class Packager:
             return error
 
     def build_project(self, project: str | Path | None) -> BuiltProject:
+        """Build a project, or the configured one, without its dependencies. Raises DeploymentError."""
         settings = self._config.deploy
         project_path = project or settings.project
         if not project_path and settings.requirements:

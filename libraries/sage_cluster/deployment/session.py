@@ -239,7 +239,7 @@ class NodeSession(Generic[ResponseT]):
         return self._final_response
 
     def iter_data(self) -> Iterator[bytes]:
-        """Yield the bytes that the node exports, until its command ends."""
+        """Yield the bytes that the node exports, until its command ends. Raises CommandTimeoutError or NodeError."""
         while self._data or self._final_response is None:
             if self._deadline.has_expired():
                 raise self._make_timeout_error()

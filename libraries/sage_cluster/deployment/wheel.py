@@ -224,7 +224,7 @@ def _hash_member(archive: zipfile.ZipFile, info: zipfile.ZipInfo, algorithm: str
 
 
 def get_install_path(wheel_path: Path, member_name: str) -> str:
-    """Return the path at which a file from a wheel is installed. The path starts with site/, bin/ or data/."""
+    """Return the path at which a wheel's file is installed, below site/, bin/ or data/. Raises DeploymentError."""
     parts = PurePosixPath(member_name).parts
     if member_name.startswith("/") or ".." in parts or "\\" in member_name or "\0" in member_name or not parts:
         raise _make_damaged_wheel_error(wheel_path, f"'{member_name}' would lie outside of the release")
