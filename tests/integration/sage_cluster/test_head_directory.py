@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.releases.checkout import Checkout, is_in_history
+from tests.releases.record import forget_record
 
 pytestmark = pytest.mark.lab
 
@@ -67,6 +68,7 @@ def test_workers_that_an_earlier_release_started_keep_running_also_as_another_us
         pytest.skip(f"the commit {RELEASE} is not in this clone: git fetch --unshallow")
     assert lab.run("worker-2", ["sh", "-c", ADD_USER]).returncode == 0
     cluster = on_ray("2.49.2", [{"host": "worker-1"}, {"host": "worker-2", "user": "guest"}])
+    forget_record(lab, cluster.config)  # the workers of the test before would count as a colleague's
     release = Checkout(RELEASE, tmp_path / "release")
     release.run(*release.command("sage-cluster"), "--config", cluster.config.path, "start")
     before = {node.name: node.node_id for node in cluster.status_cluster().nodes}

@@ -15,7 +15,6 @@ import pytest
 import sage_cli
 import sage_cluster
 from sage_cluster import NodeState
-from sage_cluster.state.paths import StatePaths
 from sage_lab.faults import cluster_processes
 from tests.releases import RELEASES
 from tests.releases.checkout import PROJECT, Checkout, is_in_history
@@ -26,13 +25,6 @@ from tests.support.wheels import make_wheel
 pytestmark = pytest.mark.lab
 NODES = ("head", "worker-1", "worker-2")
 BEFORE_0_4 = ("66722af", "92c9b62", "91d74fc", "8cfc6ed")
-
-
-def forget_record(lab, config):
-    """Before an upgrade, neither the nodes nor the controller have anything that today's code has recorded."""
-    StatePaths.for_config(config.path).definition.unlink(missing_ok=True)
-    for node in (*NODES, "new-worker"):
-        lab.run(node, ["sh", "-c", "rm -rf ~/.sage/state/*-cluster-*"], user="sage")
 
 
 @pytest.fixture(params=RELEASES)
