@@ -266,8 +266,7 @@ Concurrent Deployment Is Refused
 
 The Project Is Deployed To A New Worker Before The Worker Joins
     [Documentation]    Workers on which the deployment fails are reported by name, do not join, and do not block others.
-    Given The Cluster Is Stopped
-    And Deploy The Example Project With Greeting Text    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     And The Cluster Is Running
     And Stop Workers    worker-2
     And Configure    ssh.workers.1.sage_home    /proc/nowhere
