@@ -18,6 +18,7 @@ from sage_cluster import NodeState
 from sage_lab.faults import cluster_processes
 from tests.releases import RELEASES
 from tests.releases.checkout import PROJECT, Checkout, is_in_history
+from tests.releases.record import forget_record
 from tests.support.nodes import COMMANDS
 from tests.support.waiting import wait_for
 from tests.support.wheels import make_wheel
