@@ -1,0 +1,26 @@
+"""The metadata that the library adds to tests in Robot's output, where it survives reruns and merges."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from robot import result
+
+LAB_METADATA_KEY = "Lab"
+NOT_CHECKED_METADATA_KEY = "Not Checked"
+"""The key for the reasons why steps checked nothing, one per line."""
+
+
+def read_not_checked(item: result.TestCase | result.TestSuite) -> tuple[str, ...]:
+    """Return the distinct reasons why steps of a test, or of the suites around it, checked nothing."""
+    inherited = () if item.parent is None else read_not_checked(item.parent)
+    return tuple(dict.fromkeys([*inherited, *item.metadata.get(NOT_CHECKED_METADATA_KEY, "").splitlines()]))
+
+
+def describe_not_checked(names_and_reasons: Iterable[tuple[str, Iterable[str]]]) -> list[str]:
+    """Return one line per reason, with the names of the tests that it applies to."""
+    names_by_reason: dict[str, list[str]] = {}
+    for name, reasons in names_and_reasons:
+        for reason in reasons:
+            names_by_reason.setdefault(reason, []).append(name)
+    return [f"{reason} (in {'; '.join(names)})" for reason, names in names_by_reason.items()]
