@@ -13,7 +13,9 @@ from sage_lab import Lab, Topology
 from sage_lab.errors import LabError, LabExistsError, UnsupportedError
 from sage_lab.provider_names import AUTO_VM_PROVIDER, UML_PROVIDER, VAGRANT_PROVIDER
 from sage_lab.providers.registry import DEFAULT_PROVIDER
+from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES
 from sage_lab.state import find_vagrant_project, get_lab_directory, is_lab_complete
+from sage_lab.vagrant_project import VagrantProject
 from SageLibrary.arguments.spare import SPARE
 
 PROJECT_TOPOLOGY_RELATIVE_PATH = "resources/topologies/default.yaml"
@@ -47,6 +49,8 @@ def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[La
     started, is used unchanged and is never removed by this run. Raises LabError if no suitable lab can be provided.
     """
     name = get_lab_directory(name).name
+    provider = _read_requested_provider()
+    bypassed_machines = "" if provider else _describe_bypassed_machines(name)
     if find_vagrant_project(name) or (is_lab_complete(name) and not _is_left_over_from_test_run(name)):
         lab = Lab.attach(name)
         _check_provider_and_ray_version(lab, topology)
@@ -57,7 +61,16 @@ def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[La
                 "each other; set SAGE_LAB to another name for a separate lab"
             )
         lab.check_ready()
+        _check_acceleration(lab)
+        if bypassed_machines:
+            logger.warn(f"this run uses the {lab.provider} lab {name}, although {bypassed_machines}")
         return lab, False
+    if bypassed_machines:
+        raise LabError(
+            f"this run would build the {DEFAULT_PROVIDER} lab {name}, although {bypassed_machines}",
+            where="environment",
+            fix="to use those machines, unset SAGE_LAB and run one process; for a separate lab, set SAGE_LAB_PROVIDER",
+        )
     lab = build_lab(topology, name)
     (lab.directory / _CREATOR_PID_FILE_NAME).write_text(f"{os.getpid()}\n", encoding="utf-8")
     return lab, True
@@ -65,11 +78,18 @@ def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[La
 
 def build_lab(topology: Topology, name: str | None = None) -> Lab:
     """Build a lab. Environment variables select its provider and Ray release. Raises LabError on failure."""
+    provider = _read_requested_provider()
+    if (driver := os.environ.get("SAGE_ACCELERATION")) and not os.environ.get("SAGE_LAB_PROVIDER"):
+        raise LabError(
+            f"SAGE_ACCELERATION is {driver}, but 'vagrant up' has made no machines for this lab",
+            where=f"lab {get_lab_directory(name).name}",
+            fix="run 'vagrant up' with the same SAGE_LAB, or set SAGE_LAB_PROVIDER=vagrant to let the run make them",
+        )
     return Lab.up(
         topology.with_ray(os.environ.get("SAGE_LAB_RAY")),
         name=name,
         report=logger.info,
-        provider=os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER,
+        provider=provider or DEFAULT_PROVIDER,
         inventory=os.environ.get("SAGE_LAB_INVENTORY"),
     )
 
@@ -92,6 +112,39 @@ def require_root(lab: Lab, *, owns_lab: bool) -> None:
         ) from error
 
 
+def _read_requested_provider() -> str:
+    """Return the provider that the environment demands, or an empty string. Raises LabError for a contradiction."""
+    provider, driver = os.environ.get("SAGE_LAB_PROVIDER", ""), os.environ.get("SAGE_ACCELERATION")
+    if driver and provider not in {"", VAGRANT_PROVIDER, AUTO_VM_PROVIDER}:
+        raise LabError(
+            f"SAGE_ACCELERATION is {driver}, which needs the provider vagrant, but SAGE_LAB_PROVIDER is {provider}",
+            where="environment",
+            fix="unset one of them",
+        )
+    return VAGRANT_PROVIDER if driver else provider
+
+
+def _describe_bypassed_machines(name: str) -> str:
+    """Describe this directory's Vagrant machines if they are not the lab ``name``. Otherwise return an empty string."""
+    project = VagrantProject.find()
+    return f"'vagrant up' has made the lab {project.lab_name} here" if project and project.lab_name != name else ""
+
+
+def _find_driver(lab: Lab) -> str:
+    """Return the value of SAGE_ACCELERATION that matches a running lab, or an empty string if none does."""
+    facts = lab.summary().split(", ")
+    return next((driver for driver, name in DRIVER_DISPLAY_NAMES.items() if name in facts), "")
+
+
+def _check_acceleration(lab: Lab) -> None:
+    if (driver := os.environ.get("SAGE_ACCELERATION")) and driver != _find_driver(lab):
+        raise LabExistsError(
+            f"SAGE_ACCELERATION is {driver}, but the lab {lab.name} uses {_find_driver(lab) or 'an unknown driver'}",
+            where=str(lab.directory),
+            fix="unset it, or remove the machines and create them again",
+        )
+
+
 def _read_lab_creator_pid(name: str) -> int | None:
     try:
         return int((get_lab_directory(name) / _CREATOR_PID_FILE_NAME).read_text(encoding="utf-8"))
@@ -109,7 +162,7 @@ def _check_provider_and_ray_version(lab: Lab, topology: Topology) -> None:
 
     Test results from such a lab would be misleading.
     """
-    provider, ray_version = os.environ.get("SAGE_LAB_PROVIDER"), os.environ.get("SAGE_LAB_RAY") or topology.ray
+    provider, ray_version = _read_requested_provider(), os.environ.get("SAGE_LAB_RAY") or topology.ray
     if provider and lab.provider not in (
         {VAGRANT_PROVIDER, UML_PROVIDER} if provider == AUTO_VM_PROVIDER else {provider}
     ):

@@ -27,8 +27,9 @@ def lab(tmp_path, monkeypatch):
     """A lab without a spare that is up; building another one returns the same, and is recorded in ``built``."""
     monkeypatch.setenv("SAGE_LAB_HOME", str(tmp_path))
     monkeypatch.setenv("SAGE_LAB", "theirs")
-    for name in ("SAGE_LAB_PROVIDER", "SAGE_LAB_RAY"):
+    for name in ("SAGE_LAB_PROVIDER", "SAGE_LAB_RAY", "SAGE_ACCELERATION"):
         monkeypatch.delenv(name, raising=False)
+    monkeypatch.chdir(tmp_path)
     choice = Choice(Topology.of(2), "container")
     there = Lab("theirs", tmp_path / "theirs", choice)
     there.directory.mkdir()
@@ -36,7 +37,7 @@ def lab(tmp_path, monkeypatch):
     there.built = []
     monkeypatch.setattr(Lab, "attach", lambda _: there)
     monkeypatch.setattr(Lab, "check_ready", lambda _: None)
-    monkeypatch.setattr(lab_choice, "build_lab", lambda nodes, _: there.built.append(nodes) or there)
+    monkeypatch.setattr(Lab, "up", lambda nodes, **_: there.built.append(nodes) or there)
     return there
 
 
@@ -94,3 +95,49 @@ def test_skips_and_interrupts_keep_their_meaning_after_the_lab_has_been_removed(
     assert (
         reclassify_if_lab_failed(error, SimpleNamespace(lab=lab, stall_monitor=StallMonitor(lambda: 0.0)), 0.0) is error
     )
+
+
+@pytest.mark.parametrize(
+    ("name", "provider", "message"),
+    [("new", "", "no machines"), ("new", "container", "PROVIDER is container"), ("theirs", "", "not vagrant")],
+)
+def test_a_run_that_demands_kvm_gets_no_containers(lab, monkeypatch, name, provider, message):
+    monkeypatch.setenv("SAGE_ACCELERATION", "kvm")
+    monkeypatch.setenv("SAGE_LAB_PROVIDER", provider)
+    with pytest.raises(LabError, match=message):
+        lab_choice.attach_or_build_lab(WANTED, name)
+    assert lab.built == []
+
+
+def test_the_fastest_machines_are_vagrants_if_kvm_is_demanded(monkeypatch):
+    monkeypatch.setenv("SAGE_ACCELERATION", "kvm")
+    monkeypatch.setenv("SAGE_LAB_PROVIDER", "vm")
+    monkeypatch.setattr(Lab, "up", lambda *_, provider, **__: provider)
+    assert lab_choice.build_lab(WANTED) == "vagrant"
+
+
+@pytest.fixture
+def emulated_lab(lab):
+    lab.provider, lab._provider.acceleration = "vagrant", "software emulation"
+    lab._kernel_and_ray_versions = ("6.1", "2.61.0")
+    return lab
+
+
+def test_machines_must_have_the_demanded_acceleration(emulated_lab, monkeypatch):
+    monkeypatch.setenv("SAGE_ACCELERATION", "qemu")
+    assert lab_choice.attach_or_build_lab(WANTED) == (emulated_lab, False)
+    monkeypatch.setenv("SAGE_ACCELERATION", "kvm")
+    with pytest.raises(LabError, match="uses qemu"):
+        lab_choice.attach_or_build_lab(WANTED)
+
+
+def test_vagrant_machines_are_not_bypassed_silently(lab, monkeypatch, caplog):
+    monkeypatch.setattr(lab_choice.VagrantProject, "find", lambda: SimpleNamespace(lab_name="machines"))
+    lab_choice.attach_or_build_lab(WANTED, "machines")
+    assert not caplog.text
+    lab_choice.attach_or_build_lab(WANTED, "theirs")
+    assert "the lab machines" in caplog.text
+    with pytest.raises(LabError, match="the lab machines"):
+        lab_choice.attach_or_build_lab(WANTED, "new")
+    monkeypatch.setenv("SAGE_LAB_PROVIDER", "container")
+    assert lab_choice.attach_or_build_lab(WANTED, "new") == (lab, True)
