@@ -19,6 +19,7 @@ from sage_lab import Lab
 from sage_lab.faults import Fault
 from SageLibrary.cleanups import CleanupStack
 from SageLibrary.dependencies.server import DependencyServer
+from SageLibrary.lab_choice import make_lab_environment
 from SageLibrary.managers.by_command import CommandBasedManager
 from SageLibrary.managers.choice import create_cluster_manager, get_selected_manager
 from SageLibrary.observers.host_stall import StallMonitor
@@ -46,6 +47,8 @@ class Context:
         """True if this test run created the lab and is therefore responsible for removing it."""
         self.lab_description = ""
         """A line of text with the lab's name, provider, acceleration, kernel, Ray version and nodes."""
+        self.lab_environment: dict[str, str] = {}
+        """The environment variables that select this kind of lab."""
         self.expected_nodes: list[str] = []
         """The names of the nodes that this test run requested. A lab that already existed may lack some of them."""
         self.cleanups = CleanupStack()
@@ -149,6 +152,7 @@ class Context:
         self._lab = lab
         set_slowdown(lab.slowdown)
         self.lab_description = f"{lab.name} ({lab.summary()}): {', '.join(node.name for node in lab.nodes)}"
+        self.lab_environment = make_lab_environment(lab)
         logger.info(f"lab {self.lab_description}", also_console=True)
         self._config_before_run = lab.config_path.read_bytes()
         self._cluster = create_cluster_manager(lab.config_path, self.timeline.record_node_state)

@@ -94,6 +94,14 @@ def build_lab(topology: Topology, name: str | None = None) -> Lab:
     )
 
 
+def make_lab_environment(lab: Lab) -> dict[str, str]:
+    """Return the environment variables with which another run selects this kind of lab."""
+    environment = {"SAGE_LAB_PROVIDER": lab.provider, "SAGE_ACCELERATION": _find_driver(lab)}
+    if lab.is_adopted or lab.provider == "static":  # these machines are found by the lab's name
+        environment["SAGE_LAB"] = os.environ.get("SAGE_LAB", "")
+    return {name: value for name, value in environment.items() if value}
+
+
 def require_root(lab: Lab, *, owns_lab: bool) -> None:
     """Raise LabError unless commands can run as root on every node.
 

@@ -18,6 +18,7 @@ from robot.libraries.BuiltIn import BuiltIn
 from sage_cluster import SageError
 from sage_lab import Lab
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS, SETUP_FAILURE_PREFIX
+from sage_results.recording.metadata import LAB_METADATA_KEY, read_not_checked
 from sage_results.recording.rows import format_row_label
 from sage_results.recording.run import EVIDENCE_PATH_PREFIX, RecordedTest
 from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN
@@ -59,8 +60,6 @@ class EvidenceListener:
         self._started_with_lab = self._context.has_lab
         if not BuiltIn().dry_run_active:
             self._recorder.start_test(data.name, data.parent.full_name)
-            if self._started_with_lab:
-                self._recorder.set_lab_description(self._context.lab_description)
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         """Stop recording the test, and save diagnostic files if it failed.
@@ -133,6 +132,9 @@ class EvidenceListener:
     def _record_test(
         self, name: str, test: result.TestCase, event_logs: EventLogPaths | None, failed_step: str = ""
     ) -> RecordedTest:
+        if description := self._context.lab_description:
+            test.metadata[LAB_METADATA_KEY] = description
+            self._recorder.set_lab_description(description)
         log_file_name = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name
         return self._recorder.end_test(
             *(name, test.parent.full_name, test.status, test.message, event_logs),
@@ -141,6 +143,8 @@ class EvidenceListener:
             line=test.lineno or 0,
             step=failed_step,
             tags=tuple(test.tags),
+            not_checked=read_not_checked(test),
+            lab_environment=self._context.lab_environment,
             log="" if log_file_name == "NONE" else f"{log_file_name}#{test.id}",
         )
 

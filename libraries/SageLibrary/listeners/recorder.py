@@ -10,6 +10,7 @@ from typing import TypedDict
 from typing_extensions import Unpack
 
 from sage_results.recording.about import collect_run_metadata
+from sage_results.recording.metadata import LAB_METADATA_KEY
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import determine_test_outcome
 from sage_results.report.page import save_run_and_write_report
@@ -25,6 +26,8 @@ class OptionalTestFields(TypedDict, total=False):
     step: str
     tags: tuple[str, ...]
     log: str
+    not_checked: tuple[str, ...]
+    lab_environment: dict[str, str]
 
 
 class RunRecorder:
@@ -47,7 +50,7 @@ class RunRecorder:
     def set_lab_description(self, description: str) -> None:
         """Record the description of the lab that the following tests use."""
         if self.run:
-            self.run.about["Lab"] = description
+            self.run.about[LAB_METADATA_KEY] = description
 
     def end_test(
         self,

@@ -13,6 +13,7 @@ from pydantic import TypeAdapter
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_results.recording.figures import FaultTimings, measure_fault_timings, measure_ray_detection_time
+from sage_results.recording.metadata import LAB_METADATA_KEY
 from sage_results.recording.migration import convert_legacy_test
 from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.recording import RayObservation, Recording
@@ -53,6 +54,10 @@ class RecordedTest:
     home: str = ""
     attempts: tuple[RecordedTest, ...] = ()
     outputs: tuple[ApplicationOutput, ...] = ()
+    not_checked: tuple[str, ...] = ()
+    """The reasons why steps of the test could not make their checks."""
+    lab_environment: dict[str, str] = field(default_factory=dict)
+    """The environment variables that select the kind of lab that the test ran on."""
 
     @classmethod
     def from_recording(
@@ -137,6 +142,7 @@ class Run:
             **FORMAT_VERSION_ENTRY,
             "time": self.time,
             "suite": self.suite,
+            "lab": self.about.get(LAB_METADATA_KEY),
             "tests": len(self.tests),
             **{outcome.value: self.count_tests(outcome) for outcome in Outcome},
             "faults": len(fault_timings),

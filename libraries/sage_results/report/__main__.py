@@ -29,11 +29,13 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, UNSUCCESSFUL_OUTCOMES, compute_overall_verdict
     from sage_results.report.summary import (
         FinishedTest,
+        describe_labs,
         explain_overall_verdict,
         format_github_annotations,
         format_outcome_counts,
         format_results_as_json,
         format_results_as_markdown,
+        list_not_checked,
         read_robot_output,
     )
 
@@ -41,7 +43,8 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     tests = [FinishedTest.from_robot_test(test) for test in result.suite.all_tests]
     verdict = compute_overall_verdict(test.outcome for test in tests)
     explanation = explain_overall_verdict(tests) if tests else "no test was run"
-    click.echo(f"verdict: {verdict.value.upper()}: {explanation} ({format_outcome_counts(tests)})")
+    on_lab = f" on lab {to_single_line(labs)}" if (labs := describe_labs(tests)) else ""
+    click.echo(f"verdict: {verdict.value.upper()}: {explanation} ({format_outcome_counts(tests)}){on_lab}")
     for test in tests:
         if test.outcome in UNSUCCESSFUL_OUTCOMES:
             _print_test_outcome(test.outcome.value, test.name, test.failure_summary)
@@ -49,6 +52,8 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
             _print_test_outcome(
                 "flaky", test.name, test.failure_summary if test.message else "it passed at a later attempt"
             )
+    for line in list_not_checked(tests):
+        _print_test_outcome("not checked", line)
     if os.environ.get("GITHUB_ACTIONS") == "true":
         click.echo("\n".join(format_github_annotations(tests)))
     if markdown:
@@ -58,12 +63,12 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     sys.exit(EXIT_STATUS_BY_OUTCOME[verdict])
 
 
-def _print_test_outcome(outcome: str, name: str, reason: str) -> None:
+def _print_test_outcome(outcome: str, *details: str) -> None:
     """Print a test's outcome on one line, in a form that GitHub Actions cannot mistake for a command.
 
     GitHub executes log lines that start with ``::`` or contain ``##[``.
     """
-    line = to_single_line(f"{outcome}: {name}: {reason}").replace("##[", "## [")
+    line = to_single_line(": ".join([outcome, *details])).replace("##[", "## [")
     click.echo(f"  {line}")
 
 

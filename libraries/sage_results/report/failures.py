@@ -205,9 +205,8 @@ def _read_evidence_files(directory: Path) -> dict[str, dict[str, list[tuple[str,
 
 def build_rerun_command(test: RecordedTest) -> str:
     """Return a shell command that reruns only this test, with the same lab settings and Robot variables."""
-    env_assignments = [
-        f"{name}={shlex.quote(os.environ[name])}" for name in RERUN_ENVIRONMENT_VARIABLES if os.environ.get(name)
-    ]
+    environment = {name: os.environ.get(name, "") for name in RERUN_ENVIRONMENT_VARIABLES} | test.lab_environment
+    env_assignments = [f"{name}={shlex.quote(value)}" for name, value in environment.items() if value]
     runner_command = ["sage-test", "run"] if GENERATED_TEST_NAME_PATTERN.search(test.name) else ["robot"]
     variable_assignments = [value for option, value in pairwise(sys.argv) if option in {"--variable", "-v"}]
     variable_arguments = [

@@ -16,6 +16,7 @@ from sage_results.recording.findings import (
     SETUP_FAILURE_TITLE,
     build_findings,
 )
+from sage_results.recording.metadata import describe_not_checked
 from sage_results.recording.run import RECORDINGS_FILE_NAME as RECORDINGS
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import (
@@ -141,6 +142,7 @@ def render_report(
         application=application_name,
         findings=findings,
         caveats={key: run.about[key].splitlines() for key in CAVEAT_METADATA_KEYS if key in run.about},
+        not_checked=describe_not_checked((test.name, test.not_checked) for test in run.tests),
         never_started=failed_without_faults,
         entries=entries,
         anchors=_build_anchors(entries),

@@ -17,6 +17,7 @@ from robot.errors import DataError  # type: ignore[import-untyped]  # it has no 
 from robot.result import Result, TestCase  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY
+from sage_results.recording.metadata import LAB_METADATA_KEY, describe_not_checked, read_not_checked
 from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
 from sage_results.recording.text import to_plain_text_lines
 from sage_results.recording.verdict import (
@@ -50,6 +51,10 @@ class FinishedTest:
     place: str = ""
     suite: str = ""
     """The full name of the test's suite."""
+    lab: str = ""
+    """The description of the lab, or an empty string if none was recorded."""
+    not_checked: tuple[str, ...] = ()
+    """The reasons why steps of the test could not make their checks."""
 
     @classmethod
     def from_robot_test(cls, test: TestCase) -> FinishedTest:
@@ -63,6 +68,8 @@ class FinishedTest:
             test.message,
             location,
             test.parent.full_name if test.parent else "",
+            test.metadata.get(LAB_METADATA_KEY, ""),
+            read_not_checked(test),
         )
 
     @property
@@ -102,6 +109,16 @@ def format_outcome_counts(tests: Sequence[FinishedTest]) -> str:
     return ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in Outcome if counts[outcome]) or "no tests"
 
 
+def describe_labs(tests: Sequence[FinishedTest]) -> str:
+    """Describe the labs that these tests ran on. Return an empty string if none was recorded."""
+    return "; ".join(dict.fromkeys(test.lab for test in tests if test.lab))
+
+
+def list_not_checked(tests: Sequence[FinishedTest]) -> list[str]:
+    """Return a line for each check that steps of these tests could not make."""
+    return describe_not_checked((test.short_name, test.not_checked) for test in tests)
+
+
 def explain_overall_verdict(tests: Sequence[FinishedTest]) -> str:
     """Return a sentence that explains the overall verdict of these tests."""
     failure_messages = [test.message for test in tests if test.outcome is Outcome.FAILED]
@@ -111,13 +128,14 @@ def explain_overall_verdict(tests: Sequence[FinishedTest]) -> str:
 def format_results_as_json(tests: Sequence[FinishedTest]) -> str:
     """Format test results as a JSON object.
 
-    The object has the keys ``verdict``, ``status`` (the exit status), ``counts`` (tests per outcome) and ``tests``.
+    Its keys are ``verdict``, ``status`` (the exit status), ``lab``, ``counts`` (tests per outcome) and ``tests``.
     """
     verdict = compute_overall_verdict(test.outcome for test in tests)
     content: dict[str, Any] = {
         **FORMAT_VERSION_ENTRY,
         "verdict": verdict.value,
         "status": EXIT_STATUS_BY_OUTCOME[verdict],
+        "lab": describe_labs(tests) or None,
         "counts": dict(Counter(test.outcome.value for test in tests)),
         "tests": [
             {
@@ -127,6 +145,7 @@ def format_results_as_json(tests: Sequence[FinishedTest]) -> str:
                 "flaky": test.flaky,
                 "message": test.message,
                 "place": test.place,
+                "not_checked": test.not_checked,
             }
             for test in tests
         ],
@@ -146,6 +165,8 @@ def format_results_as_markdown(tests: Sequence[FinishedTest], title: str) -> str
         "",
         f"{explanation[:1].upper()}{explanation[1:]}. {format_outcome_counts(tests)}.",
     ]
+    if labs := describe_labs(tests):
+        lines += ["", f"Lab {escape_markdown(labs)}."]
     failed_or_flaky_tests = [test for test in tests if test.outcome in UNSUCCESSFUL_OUTCOMES or test.flaky]
     if failed_or_flaky_tests:
         lines += ["", "| test | outcome | seconds | why |", "|---|---|---|---|"]
@@ -157,6 +178,8 @@ def format_results_as_markdown(tests: Sequence[FinishedTest], title: str) -> str
             else "passed at a later attempt"
         )
         lines.append(f"| {escape_markdown(test.name)} | {outcome} | {test.seconds:.0f} | {escape_markdown(reason)} |")
+    if not_checked := list_not_checked(tests):
+        lines += ["", *(f"- not checked: {escape_markdown(line)}" for line in not_checked)]
     return "\n".join([*lines, ""])
 
 

@@ -141,3 +141,8 @@ def test_vagrant_machines_are_not_bypassed_silently(lab, monkeypatch, caplog):
         lab_choice.attach_or_build_lab(WANTED, "new")
     monkeypatch.setenv("SAGE_LAB_PROVIDER", "container")
     assert lab_choice.attach_or_build_lab(WANTED, "new") == (lab, True)
+
+
+def test_a_rerun_selects_the_provider_and_acceleration_that_were_detected(emulated_lab):
+    environment = lab_choice.make_lab_environment(emulated_lab)
+    assert environment == {"SAGE_LAB_PROVIDER": "vagrant", "SAGE_ACCELERATION": "qemu"}
