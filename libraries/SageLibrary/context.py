@@ -20,6 +20,7 @@ from sage_lab.faults import Fault
 from SageLibrary.cleanups import CleanupStack
 from SageLibrary.dependencies.server import DependencyServer
 from SageLibrary.lab_choice import make_lab_environment
+from SageLibrary.lab_recovery import ConfigBackup
 from SageLibrary.managers.by_command import CommandBasedManager
 from SageLibrary.managers.choice import create_cluster_manager, get_selected_manager
 from SageLibrary.observers.host_stall import StallMonitor
@@ -68,7 +69,8 @@ class Context:
         self._cluster: ClusterManager | None = None
         self._stall_monitor: StallMonitor | None = None
         self._ray_node_monitor: RayNodeMonitor | None = None
-        self._saved_config = self._initial_config = self._config_before_run = b""
+        self._saved_config = self._initial_config = b""
+        self._config_backup: ConfigBackup | None = None
 
     @property
     def lab(self) -> Lab:
@@ -154,7 +156,7 @@ class Context:
         self.lab_description = f"{lab.name} ({lab.summary()}): {', '.join(node.name for node in lab.nodes)}"
         self.lab_environment = make_lab_environment(lab)
         logger.info(f"lab {self.lab_description}", also_console=True)
-        self._config_before_run = lab.config_path.read_bytes()
+        self._config_backup = ConfigBackup(lab.config_path)
         self._cluster = create_cluster_manager(lab.config_path, self.timeline.record_node_state)
         randomize_config(self._cluster.config, config_seed)
         if max_workers is not None:
@@ -248,8 +250,11 @@ class Context:
 
         The lab's original configuration file is restored, unless ``keep_cluster_running`` is true.
         """
-        if self._lab and not keep_cluster_running:
-            self._lab.config_path.write_bytes(self._config_before_run)
+        backup, self._config_backup = self._config_backup, None
+        if backup and keep_cluster_running:
+            backup.leave_to_next_run()
+        elif backup:
+            backup.restore()
         if self._cluster:
             self._cluster.close()
         for monitor in (self._ray_node_monitor, self._stall_monitor):

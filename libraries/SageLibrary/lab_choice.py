@@ -17,6 +17,7 @@ from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES
 from sage_lab.state import find_vagrant_project, get_lab_directory, is_lab_complete
 from sage_lab.vagrant_project import VagrantProject
 from SageLibrary.arguments.spare import SPARE
+from SageLibrary.lab_recovery import recover_lab
 
 PROJECT_TOPOLOGY_RELATIVE_PATH = "resources/topologies/default.yaml"
 """The path of the file in which a user's project sets the node sizes and extra spare nodes for its labs."""
@@ -60,6 +61,7 @@ def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[La
                 "and the two runs will disturb "
                 "each other; set SAGE_LAB to another name for a separate lab"
             )
+        recover_lab(lab)
         lab.check_ready()
         _check_acceleration(lab)
         if bypassed_machines:
@@ -73,6 +75,7 @@ def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[La
         )
     lab = build_lab(topology, name)
     (lab.directory / _CREATOR_PID_FILE_NAME).write_text(f"{os.getpid()}\n", encoding="utf-8")
+    recover_lab(lab)
     return lab, True
 
 

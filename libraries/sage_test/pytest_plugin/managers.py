@@ -11,6 +11,7 @@ from contextlib import contextmanager
 
 from sage_cluster import ClusterManager, ConfigManager, OperationResult
 from sage_lab import Lab
+from SageLibrary.lab_recovery import ConfigBackup
 
 ONGOING_REPAIR_WAIT_SECONDS = 120.0
 """The maximum time that a fixture waits for an ongoing cluster repair to finish."""
@@ -41,7 +42,7 @@ def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
     if the block raises an exception.
     """
     config = ConfigManager(lab.config_path)
-    original_config_bytes, original_workers = lab.config_path.read_bytes(), config.get_workers_ssh_hosts()
+    original_workers, backup = config.get_workers_ssh_hosts(), ConfigBackup(lab.config_path)
     try:
         yield config
         node_names = {node.name for node in lab.nodes}
@@ -56,7 +57,7 @@ def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
                     cluster.workers.stop_workers(names=added_workers, wait=ONGOING_REPAIR_WAIT_SECONDS * lab.slowdown)
                 )
     finally:
-        lab.config_path.write_bytes(original_config_bytes)
+        backup.restore()
 
 
 def assert_success(result: OperationResult) -> None:
