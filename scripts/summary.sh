@@ -8,14 +8,16 @@ exec 3>&1   # the step's log, where GitHub finds its annotations
 [[ -z "${GITHUB_STEP_SUMMARY:-}" ]] || exec >>"$GITHUB_STEP_SUMMARY"
 # Show all steps of `make nightly`, because the suites can pass while lint or unit tests fail.
 [[ ! -s "$results/layers.txt" ]] || printf '```%s\n```\n\n' "$(cat "$results/layers.txt")"
-if [[ ! -s "$results/output.xml" ]]; then
+output="$results/output.xml"
+[[ ! -s "$output.partial" ]] || grep -qs '^</robot>' "$output" || output+=.partial   # the run was killed
+if [[ ! -s "$output" ]]; then
     echo "The run left no results in $results: see the step that failed."
     exit 0
 fi
 rm -f "$results/summary.md" "$results/summary.json"
-.venv/bin/python -m sage_results.report "$results/output.xml" --markdown "$results/summary.md" \
+.venv/bin/python -m sage_results.report "$output" --markdown "$results/summary.md" \
     --json "$results/summary.json" >&3 2>"$results/summary.err" || true   # the test step reports the failure
-# A killed run's output.xml is unreadable, so show the error instead, indented as a Markdown code block.
+# If the output is unreadable, show the error instead, indented as a Markdown code block.
 cat "$results/summary.md" 2>/dev/null || sed 's/^/    /' "$results/summary.err"
 rm -f "$results/summary.err"
-.venv/bin/rebot --output NONE --log NONE --report NONE --xunit junit.xml --outputdir "$results" "$results/output.xml" >/dev/null || true
+.venv/bin/rebot --output NONE --log NONE --report NONE --xunit junit.xml --outputdir "$results" "$output" >/dev/null || true

@@ -61,7 +61,9 @@ from SageLibrary.listeners.lab_reminder import LabRemovalReminder
 from SageLibrary.listeners.literal_equals import EscapeEqualsSignListener
 from SageLibrary.listeners.live import ProgressFileListener
 from SageLibrary.listeners.paramiko_unchanged import RestoreParamikoListener
+from SageLibrary.listeners.partial_results import PartialResultsListener
 from SageLibrary.listeners.pause import PauseListener
+from SageLibrary.listeners.recorder import RunRecorder
 from SageLibrary.listeners.timeouts import TimeoutScalingListener
 from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.warnings_log import redirect_warnings_to_log
@@ -113,12 +115,14 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         cache_converters()
         self.context = context = Context()
         self._declarations = DeclarationListener()
+        recorder = RunRecorder(context.timeline)
         self.ROBOT_LIBRARY_LISTENER = [
             self._declarations,
             TimeoutScalingListener(context),
             VerdictListener(context),
             LabRemovalReminder(context),
-            EvidenceListener(context),
+            EvidenceListener(context, recorder),
+            PartialResultsListener(recorder),
             ProgressFileListener(context),
             ErrorLocationListener(self._declarations.mark_incomplete),
             RestoreParamikoListener(),

@@ -44,9 +44,9 @@ class EvidenceListener:
 
     ROBOT_LISTENER_API_VERSION = 3
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, recorder: RunRecorder) -> None:
         self._context = context
-        self._recorder = RunRecorder(context.timeline)
+        self._recorder = recorder
         self._started_with_lab = False
         self._results_directory: Path | None = None
         self._suite_start_times: dict[str, float] = {}

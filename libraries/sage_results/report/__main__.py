@@ -21,12 +21,13 @@ from sage_results.recording.text import to_single_line
 def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     """Print the verdict of a finished run.
 
-    OUTPUT is the run's output.xml.
+    OUTPUT is the run's output.xml. If the run was killed, its finished tests are read from output.xml.partial.
 
     Exit status: 0 passed, 1 failed, 2 usage error, 3 infra (the lab broke), 4 inconclusive (a fault did not take
     effect, or no test ran), 5 flaky (all tests passed, some only on a rerun).
     """
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, UNSUCCESSFUL_OUTCOMES, compute_overall_verdict
+    from sage_results.report.partial import find_readable_output
     from sage_results.report.summary import (
         FinishedTest,
         describe_labs,
@@ -39,7 +40,7 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
         read_robot_output,
     )
 
-    result = read_robot_output(output)
+    result = read_robot_output(find_readable_output(output))
     tests = [FinishedTest.from_robot_test(test) for test in result.suite.all_tests]
     verdict = compute_overall_verdict(test.outcome for test in tests)
     explanation = explain_overall_verdict(tests) if tests else "no test was run"

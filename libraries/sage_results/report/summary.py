@@ -59,7 +59,7 @@ class FinishedTest:
     @classmethod
     def from_robot_test(cls, test: TestCase) -> FinishedTest:
         outcome = determine_test_outcome(test.status, test.message, test.tags)
-        location = f"{os.path.relpath(test.source)}:{test.lineno}" if test.source else ""
+        location = f"{os.path.relpath(test.source)}:{test.lineno}" if test.source and test.lineno else ""
         return cls(
             test.full_name,
             outcome,

@@ -28,6 +28,7 @@ from sage_results.recording.verdict import (
 )
 from sage_results.report.merged import write_report_with_reruns
 from sage_results.report.page import REPORT_FILE_NAME as PAGE
+from sage_results.report.partial import PARTIAL_SUFFIX
 from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
 from sage_test.running.rows import make_row_and_repeat_options
 
@@ -35,7 +36,13 @@ OUTPUT_FILE_NAME, LOG_FILE_NAME, ROBOT_REPORT_FILE_NAME = "output.xml", "log.htm
 PABOT_RESULTS_DIRECTORY_NAME = "pabot_results"
 """The directory for the results of parallel suites."""
 OLD_RESULTS_DIRECTORY_NAME = ".earlier"
-RESULT_FILE_AND_DIR_NAMES = (OUTPUT_FILE_NAME, PAGE, RUN_FILE_NAME, PABOT_RESULTS_DIRECTORY_NAME)
+RESULT_FILE_AND_DIR_NAMES = (
+    OUTPUT_FILE_NAME,
+    OUTPUT_FILE_NAME + PARTIAL_SUFFIX,
+    PAGE,
+    RUN_FILE_NAME,
+    PABOT_RESULTS_DIRECTORY_NAME,
+)
 ATTEMPT_DIRECTORY_PATTERN = re.compile(r"attempt-(\d+)")
 
 

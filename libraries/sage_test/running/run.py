@@ -11,6 +11,8 @@ from pathlib import Path
 import click
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_results.report.__main__ import main as verdict
+from sage_results.report.partial import get_partial_path, is_output_complete
 from sage_results.report.summary import FinishedTest, read_robot_output
 from sage_test.running.attempts import OUTPUT_FILE_NAME, set_aside_old_results
 from sage_test.running.parallel import run_suites_in_parallel
@@ -57,7 +59,9 @@ def exit_if_no_results(robot_exit_status: int, directory: Path) -> None:
         sys.exit(2)
     output_path = directory / OUTPUT_FILE_NAME
     # Robot writes the file while suites run, so a killed run leaves it incomplete.
-    if not output_path.exists() or not output_path.read_bytes().rstrip().endswith(b"</robot>"):
+    if not is_output_complete(output_path):
+        if get_partial_path(output_path).exists():
+            click.Context(verdict).invoke(verdict, output=output_path)  # exits with the verdict's status
         click.echo(
             f"robot ended with status {robot_exit_status} and left no complete {OUTPUT_FILE_NAME}: there is no verdict",
             err=True,

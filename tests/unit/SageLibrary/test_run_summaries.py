@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from sage_results.report.__main__ import main as verdict
+from sage_test.running.run import exit_if_no_results
 from tests.support.pages import Page
 from tests.support.robot_runs import run_robot_forked
 
@@ -60,3 +61,20 @@ def test_steps_that_checked_nothing_are_listed_once(tmp_path):
     for text in texts:
         assert "not checked" in text
         assert text.count("<b>overlap</b> (in First)") == 1
+
+
+@pytest.mark.parametrize(("place", "finished"), [("setup", 0), ("step", 1), ("teardown", 2)])
+def test_a_killed_run_leaves_its_finished_tests_and_does_not_pass(tmp_path, capsys, place, finished):
+    summary, texts = run(tmp_path, **{place: "Evaluate    os.kill(os.getpid(), 9)"})
+    assert [test["outcome"] for test in summary["tests"]] == ["passed"] * finished + ["inconclusive"]
+    with pytest.raises(SystemExit, match="4"):
+        exit_if_no_results(-9, tmp_path)
+    for text in (*texts, capsys.readouterr().out):
+        assert "the run was interrupted" in text
+        assert f"{finished} of its 2 tests" in text
+
+
+def test_a_complete_run_leaves_no_partial_results(tmp_path):
+    _, texts = run(tmp_path)
+    assert not any("interrupted" in text for text in texts)
+    assert [path.name for path in tmp_path.glob("output.*")] == ["output.xml"]
