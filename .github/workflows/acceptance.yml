@@ -181,20 +181,25 @@ jobs:
       - uses: actions/checkout@v6
       - name: Keep the box and Vagrant's records outside of the checkout, which each run cleans
         run: |
-          echo "SAGE_BOX_DIRECTORY=$HOME/.cache/sage-lab/box" >>"$GITHUB_ENV"
-          echo "VAGRANT_DOTFILE_PATH=$HOME/.cache/sage-lab/vagrant" >>"$GITHUB_ENV"
-          echo "SAGE_CONSOLE=$PWD/results/kvm/console" >>"$GITHUB_ENV"
+          {
+              echo "SAGE_BOX_DIRECTORY=$HOME/.cache/sage-lab/box"
+              echo "VAGRANT_DOTFILE_PATH=$HOME/.cache/sage-lab/vagrant-$GITHUB_REPOSITORY_ID"
+              echo "SAGE_CONSOLE=$PWD/results/kvm/console"
+          } >>"$GITHUB_ENV"
           echo "$PWD/.venv/bin" >>"$GITHUB_PATH"
       - run: provision/controller/install.sh vm
       - name: Remove the machines of a run that was killed
         run: vagrant destroy -f
       - run: sage-lab doctor --workers 3
       - shell: bash # with pipefail
+        timeout-minutes: 40
         run: |
           mkdir -p results/kvm
           { vagrant up --no-tty && vagrant up --no-tty new-worker; } 2>&1 | tee results/kvm/vagrant.log
+      # exec lets a cancellation reach robot. Without --foreground, robot gets each signal twice and skips its teardowns.
       - run: >-
-          robot --outputdir results/kvm --exclude slow
+          exec timeout --foreground --signal=INT --kill-after=5m 120m
+          robot --outputdir results/kvm --exclude slow --variable FULL_RAY:true
           robot/lifecycle.robot robot/machines.robot robot/failure.robot robot/scaling.robot
       - name: Summary
         if: always()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from functools import partial
 
-from robot.api import logger
+from robot.api import TypeInfo, logger
 from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
@@ -66,6 +66,7 @@ class LabKeywords(Component):
         - ``WORKER_COUNT``: the default for ``workers``, normally 2.
         - ``CONFIGURATION``: the seed for the cluster's random ports, directories and sizes, as shown on the console, or
           ``documented`` for Ray's defaults.
+        - ``FULL_RAY``: ``true`` runs an ordinary Ray in spite of ``lean=True``.
         - ``RAY_ENVIRONMENT``: ``NAME=value``, added to Ray's environment on all nodes.
 
         The environment variables ``SAGE_LAB_TOPOLOGY``, ``SAGE_LAB_PROVIDER``, ``SAGE_LAB_INVENTORY`` and
@@ -97,7 +98,7 @@ class LabKeywords(Component):
         previous_config = self.context.lab.config_path.read_bytes() if self._is_cluster_left_running else None
         self.context.restore_initial_configuration()
         is_own_manager = hasattr(self.context.cluster, "operations")  # other managers know neither option
-        if lean and is_own_manager:
+        if lean and is_own_manager and not _is_full_ray_requested():
             self._make_ray_lean()
         self._sharing_suite = (
             (self._active_suite_count, len(self.context.failures)) if shared and is_own_manager else None
@@ -268,3 +269,11 @@ class LabKeywords(Component):
             return
         if not result.success:
             logger.warn(f"the cluster could not be stopped everywhere:\n{result.message}")
+
+
+def _is_full_ray_requested() -> bool:
+    value = BuiltIn().get_variable_value("${FULL RAY}", "false") if BuiltIn().robot_running else "false"
+    is_requested = TypeInfo.from_type(bool).convert(value)
+    if not isinstance(is_requested, bool):
+        raise ValueError(f"FULL_RAY was '{value}', should be true or false")  # noqa: TRY004 - Robot passes other text on
+    return is_requested

@@ -80,3 +80,13 @@ def test_the_outermost_suite_stops_a_shared_cluster(keywords):
     assert (cluster.supervision.end.call_count, cluster.stop_cluster.call_count) == (1, 0)
     keywords.tear_down_the_lab()
     assert cluster.stop_cluster.call_count == 1
+
+
+def test_a_variable_overrides_the_lean_ray(keywords, monkeypatch):
+    variables = {"${FULL RAY}": "true"}
+    monkeypatch.setattr("SageLibrary.keywords.lab.BuiltIn", lambda: Mock(get_variable_value=variables.get))
+    keywords.bring_the_lab_up(lean=True)
+    assert keywords.context.cluster.config.path.read_text() == CONFIG
+    variables["${FULL RAY}"] = "ture"
+    with pytest.raises(ValueError, match="FULL_RAY was 'ture'"):
+        keywords.bring_the_lab_up(lean=True)

@@ -102,6 +102,16 @@ def test_the_self_hosted_runner_demands_kvm_and_runs_four_suites_without_root() 
     assert f"--outputdir {job['steps'][-1]['with']['path']} " in commands
 
 
+def test_the_suites_on_kvm_use_an_ordinary_ray_and_end_before_the_job() -> None:
+    job = JOBS["kvm"]
+    (command,) = (command for command in runs(job) if "robot/failure.robot" in command)
+    assert "--variable FULL_RAY:true" in command
+    limit = re.match(r"exec timeout --foreground --signal=INT --kill-after=(\d+)m (\d+)m robot ", command)
+    assert limit
+    other_minutes = sum(step.get("timeout-minutes", 0) for step in job["steps"])
+    assert other_minutes + int(limit[1]) + int(limit[2]) < job["timeout-minutes"]
+
+
 def test_a_failed_or_timed_out_night_is_reported() -> None:
     condition = JOBS["notify"]["if"]
     assert "always()" in condition, "without it the job is left out when one that it needs failed"
