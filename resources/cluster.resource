@@ -121,6 +121,25 @@ All Other Workers Should Be Active
     Remove Values From List    ${others}    ${worker}
     The Active Workers Should Be    @{others}
 
+No Worker Should Be Active
+    [Documentation]    Fails if the cluster status shows a running worker.
+    ...
+    ...    | No Worker Should Be Active |
+    The Active Workers Should Be
+
+No Worker Should Be Configured
+    [Documentation]    Fails if the configuration file lists a worker.
+    ...
+    ...    | No Worker Should Be Configured |
+    The Configured Workers Should Be
+
+Ray Should Not Be Running On Node
+    [Documentation]    Fails if a raylet or a GCS runs on the node.
+    ...
+    ...    | Ray Should Not Be Running On Node | worker-1 |
+    [Arguments]    ${node}
+    Node Should Run Only These Ray Processes    ${node}
+
 A New Ray Session Should Be Running
     [Documentation]    Fails unless the head runs a Ray session other than ``before``, a result of `Get Ray Session`.
     ...

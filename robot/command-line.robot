@@ -217,7 +217,7 @@ The Reconcile Command Drains A Node That Is Not In The Configuration
     And Command Should Exit With    0    reconcile --dry-run    drain it
     When Add Worker To The Configuration    no-such-node
     Then Command Should Exit With    1    reconcile    no-such-node
-    And Wait Until Keyword Succeeds    5 s    0.5 s    Node Should Run Only These Ray Processes    new-worker
+    And Wait Until Keyword Succeeds    5 s    0.5 s    Ray Should Not Be Running On Node    new-worker
     And Command Should Exit With    1    worker restart --rolling worker-1    no-such-node is away
     And Command Should Exit With    1    restart    no-such-node
     And The Active Workers Should Be    @{WORKERS}

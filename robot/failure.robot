@@ -172,7 +172,7 @@ Dead Raylet Should Be Restarted Despite An Ssh Fault
     Inject Fault    ${fault}    worker-1
     Inject Fault    raylet killed    worker-1
     Supervisor Should Log Event    worker-1    repair failed    ${error}    within=30 s
-    Node Should Run Only These Ray Processes    worker-1
+    Ray Should Not Be Running On Node    worker-1
     Heal Every Fault
     Supervisor Should See All Nodes Running    within=60 s
     [Teardown]    Heal Every Fault

@@ -39,7 +39,7 @@ Killing The Start Command During SSH Login Cancels The Start
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    head    pgrep -u sage -x sleep
     When Kill The Background Operation
     Then Wait Until Keyword Succeeds    10 s    0.2 s    Run On Node    head    ! pgrep -u sage 'bash|timeout'
-    And Node Should Run Only These Ray Processes    head
+    And Ray Should Not Be Running On Node    head
     [Teardown]    Restore The Login Script On Nodes    head
 
 Cluster Starts With Any Login Shell
@@ -64,8 +64,8 @@ Start Command Detects A Firewall That Allows Only SSH
     And Configure    recovery.enabled    false
     When Start The Cluster
     Then The Operation Should Fail    worker-1: Ray's packets do not pass    worker-2: Ray's packets    ufw allow
-    And Node Should Run Only These Ray Processes    worker-1
-    And Node Should Run Only These Ray Processes    worker-2
+    And Ray Should Not Be Running On Node    worker-1
+    And Ray Should Not Be Running On Node    worker-2
     When Block One Raylet Port On Node    head
     Then Command Should Exit With    1    start --dry-run    worker-1: Ray's packets do not pass
     ...    let ${address} accept

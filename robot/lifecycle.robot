@@ -107,7 +107,7 @@ The Head Starts And Stops Alone
     When Start The Head
     Then The Operation Should Succeed
     And Node Should Be    head    running
-    And The Active Workers Should Be
+    And No Worker Should Be Active
     When Stop The Head
     Then The Operation Should Succeed
     And No Process Should Have Been Killed

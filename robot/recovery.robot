@@ -153,7 +153,7 @@ Supervisor Stops A Running Worker That Ray Has Marked Dead
     Then Node Should Be    worker-1    unregistered
     When Start The Cluster
     Then The Operation Should Fail Only On    worker-1
-    And Wait Until Keyword Succeeds    20 s    0.5 s    Node Should Run Only These Ray Processes    worker-1
+    And Wait Until Keyword Succeeds    20 s    0.5 s    Ray Should Not Be Running On Node    worker-1
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running
 

@@ -99,7 +99,7 @@ New Worker Has The Configured Resources
 Three Workers Join In One Operation
     Given Scale The Cluster    remove    @{WORKERS}
     And The Operation Should Succeed
-    And The Configured Workers Should Be
+    And No Worker Should Be Configured
     And Configure    cluster.start_concurrency    2
     When Scale The Cluster    add    @{WORKERS}    ${SPARE}
     Then The Operation Should Succeed
@@ -179,7 +179,7 @@ New Worker Is Stopped If The Head Cannot Confirm That It Joined
     When Scale The Cluster    add    ${SPARE}
     Then The Operation Should Fail    ${SPARE}    does not say whether it joined
     And The Configured Workers Should Be    @{WORKERS}
-    And Node Should Run Only These Ray Processes    ${SPARE}
+    And Ray Should Not Be Running On Node    ${SPARE}
 
 Worker Joins Despite Stale Session Files
     [Documentation]    The leftovers of a crashed Ray are removed from the new worker, even if they fill the disk. So
@@ -318,7 +318,7 @@ Adding The Spare Worker Should Be Refused
     Scale The Cluster    add    ${SPARE}
     The Operation Should Fail    ${SPARE}    @{texts}
     The Configured Workers Should Be    @{WORKERS}
-    Node Should Run Only These Ray Processes    ${SPARE}
+    Ray Should Not Be Running On Node    ${SPARE}
     [Teardown]    Heal Every Fault
 
 Adding A Worker That Uses Conda Should Be Refused

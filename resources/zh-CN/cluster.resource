@@ -109,6 +109,25 @@ Language: zh-CN
     [参数]    ${工作节点}
     All Other Workers Should Be Active    ${工作节点}
 
+不应有活跃的工作节点
+    [说明]    集群状态中有正在运行的工作节点则失败。
+    ...
+    ...    | 不应有活跃的工作节点 |
+    No Worker Should Be Active
+
+不应配置任何工作节点
+    [说明]    配置文件列出了工作节点则失败。
+    ...
+    ...    | 不应配置任何工作节点 |
+    No Worker Should Be Configured
+
+节点上不应运行Ray
+    [说明]    节点上有 raylet 或 GCS 在运行则失败。
+    ...
+    ...    | 节点上不应运行Ray | worker-1 |
+    [参数]    ${节点}
+    Ray Should Not Be Running On Node    ${节点}
+
 会话应已不同于
     [说明]    头节点应在运行，且 Ray 会话不同于之前“当前会话”的结果，否则失败。
     ...
