@@ -2,7 +2,7 @@
 Documentation     Workers join and leave a running cluster: alone or together, and busy, dead or unreachable.
 ...               On a lab of ten workers (make scaling) all ten go up, restart one after another, and go down.
 
-Resource          ../resources/cluster.resource
+Resource          ../resources/scaling/steps.resource
 
 Suite Setup       Set Up The Lab For Scaling Tests
 Suite Teardown    Show The Timeline And Tear Down The Lab
@@ -45,6 +45,7 @@ Worker Joins And Leaves While A Job Runs
 Busy Worker Finishes Its Work Before It Leaves
     [Documentation]    Only cluster.drain_timeout limits the work, not the other timeouts. Ray gets this deadline.
     Given Scale The Cluster    add    ${SPARE}
+    And The Operation Should Succeed
     And Start Driver Script    work_on_node.py    ${SPARE}    24
     And Configure    cluster.stop_timeout    2
     When Scale The Cluster    remove    ${SPARE}
@@ -52,13 +53,12 @@ Busy Worker Finishes Its Work Before It Leaves
     And Worker Should Have Been Drained    ${SPARE}
     And Node Should Be Clean    ${SPARE}
     And Driver Script Output Should Be    ${SPARE}
-    ${directory}=    Get Setting    head.temp_dir
-    And Run On Node    head
-    ...    grep -E 'HandleDrainNode.*deadline: [0-9]{13}' '${directory}/session_latest/logs/gcs_server.out'
+    And Ray Should Have Received A Drain Deadline
 
 Busy Worker Is Removed After The Drain Timeout
     [Documentation]    The task takes much longer than cluster.drain_timeout.
     Given Scale The Cluster    add    ${SPARE}
+    And The Operation Should Succeed
     And Start Driver Script    work_on_node.py    ${SPARE}    100
     And Configure    cluster.drain_timeout    2
     And Configure    cluster.stop_timeout    5
@@ -70,10 +70,7 @@ Rolling Restart Warns That It Interrupted Work
     [Setup]    Set Up A Test Of The Command Line
     Given Start Driver Script    work_on_node.py    worker-1    100
     And Configure    cluster.drain_timeout    2
-    # A slow lab lengthens the timeout.
-    ${timeout}=    Get Setting    cluster.drain_timeout
-    Then Command Should Exit With    0    worker restart --rolling worker-1
-    ...    worker-1: still in use after ${{ format($timeout, "g") }} s
+    Then A Rolling Restart Should Warn Of Interrupted Work On    worker-1
 
 Rolling Restart Lets A Busy Worker Finish Its Work
     [Documentation]    The task may not be retried: a retry would hide that its worker was stopped without a drain.
@@ -122,9 +119,7 @@ Crashed Worker Can Be Removed
     [Documentation]    The worker's logs are kept. The oldest sessions' logs are deleted to make room.
     [Tags]    destructive    core
     ${session}=    Get Ray Session
-    ${logs}=    Get Setting    worker.log_dir
-    Given Run On Node    worker-2
-    ...    for n in $(seq 50); do mkdir -p ${logs}/worker-2/session_2020-01-01_00-00-00_000000_$n; done    user=sage
+    Given Create Archived Logs Of Many Old Sessions On Node    worker-2
     When Simulate Failure    worker-2
     And Scale The Cluster    remove    worker-2
     Then The Operation Should Succeed
@@ -186,14 +181,14 @@ Worker Joins Despite Stale Session Files
     ...    are those of a failed first start. Shared data that a job linked into the session stays readable for others.
     [Tags]    destructive    core
     Given Inject Fault    stale session directory    ${SPARE}
-    And Create A Symlink In The Old Session Directory On Node    ${SPARE}
+    And Link Shared Data Into The Old Session On Node    ${SPARE}
     And Make The Next Ray Start Fail On Node    ${SPARE}
     And Fill The Disk With Stale Session Files On Node    ${SPARE}
     When Scale The Cluster    add    ${SPARE}
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}    ${SPARE}
-    And Run On Node    ${SPARE}    test ! -e ~/first-start    user=sage
-    And Run On Node    ${SPARE}    test $(stat -c %a ~/shared) = 755 && rmdir ~/shared    user=sage
+    And The First Ray Start Should Have Failed On Node    ${SPARE}
+    And The Shared Data Should Still Be Readable On Node    ${SPARE}
     [Teardown]    Clean Up And Remove Worker    ${SPARE}
 
 Worker Without The Right Ray Version Is Refused
@@ -287,8 +282,7 @@ Ensure The Cluster Is Running With Two Workers
 
 Set Up A Test Of The Command Line
     [Documentation]    The test runs ``sage-cluster`` itself, so its result says nothing about another tool's commands.
-    ${managers}=    Get Variable Value    $MANAGERS    %{SAGE_MANAGERS=}
-    Skip If    $managers.endswith((".yaml", ".yml"))    the managers ${managers} have no command for this test
+    Skip If The Managers Are External Commands
     Ensure The Cluster Is Running With Two Workers
 
 Ensure Only The Given Workers Are Running
@@ -326,31 +320,6 @@ Adding A Worker That Uses Conda Should Be Refused
     [Arguments]    ${fault}    @{texts}
     Set The Workers' Conda Environment    sage
     Adding The Spare Worker Should Be Refused    ${fault}    @{texts}
-
-Make The Next Ray Start Fail On Node
-    [Documentation]    Ray reports that it did not start, as on a busy machine, but leaves its processes running.
-    [Arguments]    ${node}
-    ${ray}=    Get Setting    remote.ray_command
-    ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    ${ray} "$@" || exit
-    ...    if [ "$1" = start ] && rm ~/first-start; then exit 1; fi
-    Run On Node    ${node}    cd && touch first-start && echo '${program}' > once && chmod +x once    user=sage
-    Configure    remote.ray_command    /home/sage/once
-
-Create A Symlink In The Old Session Directory On Node
-    [Documentation]    The link is in a directory without write permission, as Go and conda make them.
-    [Arguments]    ${node}
-    ${directory}=    Get Setting    worker.temp_dir
-    ${link}=    Catenate    install -d -m 755 ~/shared && cd '${directory}/session_latest' &&
-    ...    mkdir go && ln -s ~/shared go && chmod a-w go
-    Run On Node    ${node}    ${link}    user=sage
-
-Fill The Disk With Stale Session Files On Node
-    [Documentation]    Simulates a core dump or spilled objects. A real disk reserves some of its free space.
-    [Arguments]    ${node}
-    ${directory}=    Get Setting    worker.temp_dir
-    ${fill}=    Catenate    cd '${directory}/session_latest' &&
-    ...    fallocate -l $(($(df --output=avail -B1 . | tail -n 1) - 16000000)) core
-    Run On Node    ${node}    ${fill}    user=sage
 
 Removing The Worker Should Be Refused
     [Documentation]    A worker cannot be removed, and nothing else changes.

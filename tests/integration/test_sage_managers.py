@@ -18,7 +18,6 @@ LAB = "t-sage"
 RUN_SECONDS = 45 * 60
 CANNOT_ADD = "no attribute 'add_worker_ssh_host'"
 CANNOT_REMOVE = "no attribute 'remove_worker_ssh_host'"
-NOT_ADDED = "StopIteration"  # the test's job finds no new worker
 DOCUMENTED_FAILURES = {
     "Worker Joins And Leaves While A Job Runs": CANNOT_ADD,
     "Crashed Worker Can Be Removed": CANNOT_REMOVE,
@@ -28,8 +27,8 @@ DOCUMENTED_FAILURES = {
     "A Taken Head Port Is Named": "should contain 'port 6379",
 }
 FAILURES = DOCUMENTED_FAILURES | {
-    "Busy Worker Finishes Its Work Before It Leaves": NOT_ADDED,
-    "Busy Worker Is Removed After The Drain Timeout": NOT_ADDED,
+    "Busy Worker Finishes Its Work Before It Leaves": CANNOT_ADD,
+    "Busy Worker Is Removed After The Drain Timeout": CANNOT_ADD,
     "Three Workers Join In One Operation": CANNOT_REMOVE,
     "Unreachable Worker Does Not Block Others From Joining": "should be worker-1, worker-2, new-worker",
     "Powered-Off Worker Can Be Removed Once Ray Marks It Dead": CANNOT_REMOVE,
