@@ -14,6 +14,7 @@ from sage_results.recording.verdict import DeadlineError
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.blame import make_operation_error
 from SageLibrary.keywords.component import Component
+from SageLibrary.not_checked import record_not_checked
 from SageLibrary.steps.health import await_all_nodes_in_state, await_node_state, query_node_state, query_status
 from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import assert_value_stays, format_for_message, scale_seconds
@@ -86,12 +87,13 @@ class ExpectationKeywords(Component):
     def workers_should_have_started_in_parallel(self) -> None:
         """Fails unless the last operation's first two worker starts overlapped in time.
 
-        Always passes if there are fewer than two workers. Also passes if the cluster manager is an external command,
-        which does not report when each node starts.
+        Always passes if there are fewer than two workers. Reports "not checked" if the cluster manager is an external
+        command, which does not report when each node starts.
 
         | Workers Should Have Started In Parallel |
         """
         if self.context.uses_external_commands:
+            record_not_checked("parallel starts, because these managers do not report when each node starts")
             return
         workers = {node.name for node in self.last_result().nodes} - {"head"}
         observations = self._get_last_operation_observations()
@@ -107,11 +109,12 @@ class ExpectationKeywords(Component):
     def number_of_parallel_starts_should_be(self, count: int) -> None:
         """Checks how many nodes the last operation started at the same time. Fails unless the peak was ``count``.
 
-        Always passes if the cluster manager is an external command, which does not report when each node starts.
+        Reports "not checked" if the cluster manager is an external command.
 
         | Number Of Parallel Starts Should Be | 2 |
         """
         if self.context.uses_external_commands:
+            record_not_checked("parallel starts, because these managers do not report when each node starts")
             return
         starting_nodes: set[str] = set()
         peak_parallel_starts = 0
@@ -130,10 +133,15 @@ class ExpectationKeywords(Component):
         """Fails if the last operation had to kill Ray processes that did not exit by themselves.
 
         One killed process is allowed on the head, because the GCS can hang during shutdown while it waits for raylets.
+        Reports "not checked" if the cluster manager is an external command.
 
         | No Process Should Have Been Killed |
         """
-        for node in self.last_result().nodes:
+        result = self.last_result()
+        if self.context.uses_external_commands:
+            record_not_checked("killed processes, because these managers do not report them")
+            return
+        for node in result.nodes:
             killed_process_count = len(node.details.get("forced", []))
             allowed_kill_count = 1 if node.name == "head" else 0
             if killed_process_count > allowed_kill_count:

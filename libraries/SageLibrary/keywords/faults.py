@@ -18,6 +18,7 @@ from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
+from SageLibrary.not_checked import record_not_checked
 from SageLibrary.steps.dependencies import restore_dependencies
 from SageLibrary.steps.faults import (
     FaultOptions,
@@ -360,6 +361,7 @@ class FaultKeywords(Component):
         node_ids_before = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
         process_names_before = {name: self._list_process_names(name) for name in node_ids_before}
         fault = notify_observers_and_inject(self.context, kind, target, duration, options)
+        record_not_checked("detection and alarms, because there is no supervisor")
 
         def poll_node_states() -> dict[str, str]:
             states_by_node = {}

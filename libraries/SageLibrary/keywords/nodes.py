@@ -15,6 +15,7 @@ from sage_cluster import ConfigManager
 from sage_lab.faults import cluster_processes
 from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
 from SageLibrary.keywords.component import Component
+from SageLibrary.not_checked import record_not_checked
 from SageLibrary.steps.drivers import NO_AUTH_ENVIRON
 from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.tags import CHECK_TAG
@@ -105,7 +106,7 @@ class NodeKeywords(Component):
         """Fails unless each node's raylet was started with the configured CPU count and object store memory.
 
         Also fails unless the head listens on the configured ports. Settings that the cluster manager does not support
-        are not checked.
+        are reported as "not checked".
 
         | Every Node Should Be As Configured |
         """
@@ -127,7 +128,7 @@ class NodeKeywords(Component):
         head = config.get("head.host")
         for node in [head, *(worker for worker, _ in config.get_workers_ssh_hosts())]:
             raylet_command = self.shell_on(node, "ps -C raylet -o args= -ww")
-            if node == head and not self.context.is_config_key_ignored("head.ray_args"):
+            if node == head and self._can_check_setting("head.ray_args"):
                 metrics_args = [
                     argument for argument in config.get("head.ray_args") if argument.startswith("--metrics")
                 ]
@@ -137,15 +138,19 @@ class NodeKeywords(Component):
                     )
             for resource, key in (("CPU", "num_cpus"), ("object_store_memory", "object_store_memory")):
                 expected_amount = self.get_node_setting(node, key)
-                if expected_amount is None or self.context.is_config_key_ignored(
-                    f"{self.get_config_section(node)}.{key}"
-                ):
+                if expected_amount is None or not self._can_check_setting(f"{self.get_config_section(node)}.{key}"):
                     continue
                 match = re.search(rf"\b{resource},(\d+)", raylet_command)
                 if not match or int(match[1]) != expected_amount:
                     raise AssertionError(
                         f"{resource} of Ray on {node} was {match and match[1]}, should be {expected_amount}"
                     )
+
+    def _can_check_setting(self, key: str) -> bool:
+        """Return whether the managers support a setting. If they do not, record it as not checked."""
+        if is_ignored := self.context.is_config_key_ignored(key):
+            record_not_checked(f"{key}, because these managers ignore it")
+        return not is_ignored
 
     def _list_head_listening_ports(self) -> list[str]:
         return sorted({line.split()[3].rpartition(":")[2] for line in self.shell_on("head", "ss -Hltn").splitlines()})
@@ -154,7 +159,7 @@ class NodeKeywords(Component):
     def ray_session_logs_should_be_archived(self, session: str, *nodes: NodeName) -> None:
         """Fails unless the logs of an ended Ray session are in the configured ``log_dir`` on these nodes.
 
-        Always passes if the cluster manager does not support ``log_dir``.
+        Reports "not checked" if the cluster manager does not support ``log_dir``.
 
         | ${session}= | Get Ray Session |
         | Stop The Cluster |
@@ -162,7 +167,7 @@ class NodeKeywords(Component):
         """
         require_at_least_one_node(nodes)
         for node in nodes:
-            if self.context.is_config_key_ignored(f"{self.get_config_section(node)}.log_dir"):
+            if not self._can_check_setting(f"{self.get_config_section(node)}.log_dir"):
                 continue
             directory = self.get_node_setting(node, "log_dir").replace("~", "/home/sage", 1)
             log_directory_listing = self.shell_on(node, f"ls {shlex.quote(f'{directory}/{node}/{session}')}")

@@ -15,6 +15,7 @@ from SageLibrary.arguments.node_name import require_at_least_one_node
 from SageLibrary.arguments.spare import skip_without
 from SageLibrary.blame import make_operation_error
 from SageLibrary.keywords.component import Component
+from SageLibrary.not_checked import record_not_checked
 from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
 from SageLibrary.steps.members import configure_workers
 from SageLibrary.tags import CHECK_TAG
@@ -59,12 +60,16 @@ class ScalingKeywords(Component):
     def worker_should_have_been_drained(self, *workers: str) -> None:
         """Fails unless the last operation drained these workers.
 
-        Draining lets a worker finish its running work before the worker is stopped.
+        Draining lets a worker finish its running work before the worker is stopped. Reports "not checked" if the
+        cluster manager is an external command.
 
         | Worker Should Have Been Drained | worker-2 |
         """
         require_at_least_one_node(workers)
         drained_workers = [node.name for node in self.last_result().nodes if node.details.get("drained")]
+        if self.context.uses_external_commands:
+            record_not_checked("the drain, because these managers do not report it")
+            return
         undrained_workers = [worker for worker in workers if worker not in drained_workers]
         if undrained_workers:
             raise AssertionError(
