@@ -4,7 +4,7 @@ Documentation     Injects faults, with one table per fault family. A row gives t
 ...
 ...               A row's keyword says what the cluster is to do: repair it, wait until it is over, report it and leave
 ...               it alone, or take no harm. Targets: the head, one worker, two workers, all workers, every node, or
-...               a node's name. 'sage-lab faults list' shows all faults.
+...               a node's name. 'sage-lab faults list' shows all faults. A repaired node must also run a task.
 
 Resource          ../resources/cluster.resource
 
@@ -121,6 +121,7 @@ Repair Succeeds Despite Slow SSH Logins
     Then Supervisor Should Log Event    worker-1    repaired    within=60 s
     And Supervisor Should See All Nodes Running    within=30 s
     And Raylet Should Have Restarted    worker-1    ${before}
+    And Repaired Node Should Run A Task    worker-1
     [Teardown]    Clean Up After The Test
 
 Stopped SSH Server Is Reported
@@ -175,4 +176,5 @@ Dead Raylet Should Be Restarted Despite An Ssh Fault
     Ray Should Not Be Running On Node    worker-1
     Heal Every Fault
     Supervisor Should See All Nodes Running    within=60 s
+    Repaired Node Should Run A Task    worker-1
     [Teardown]    Heal Every Fault

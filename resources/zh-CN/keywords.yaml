@@ -59,7 +59,8 @@ Driver Script Output Should Be: [作业应得出, “作业开始”启动的脚
 Start Ray Manually: [手工启动Ray, 绕过集群管理器，在已停止的工作节点上直接运行 ray start，返回所用的秒数。ray start 出错则失败。]
 Raylet Environment Variable Should Be: [raylet的环境变量应为, 节点上应恰好有一个 raylet，且它的这个环境变量是这个值，否则失败。]
 # 故障
-Fault Should Be Repaired: [故障应被修复, 注入故障，持续一段时间后撤除。监督进程应在“发现”（从故障开始算起）内发现并进行修复，所有节点应在“修复”（从故障结束算起）内运行，否则失败。]
+Fault Should Be Repaired: [故障应被修复, 注入故障，持续一段时间后撤除。监督进程应在“发现”（从故障开始算起）内发现并进行修复，所有节点应在“修复”（从故障结束算起）内运行，修复后的节点还应能运行任务，否则失败。]
+Repaired Node Should Run A Task: [修复后的节点应能运行任务, 不经过集群管理器，在这些节点上各运行一个不占 CPU 的 Ray 任务，30 秒内没有完成则失败。减速倍数达到 3 的实验环境中，每个用例只检查一次。]
 Fault Should Need No Repair: [故障应自行消失, 注入故障，持续一段时间后撤除。监督进程应在“发现”内发现但不做修复，所有节点应在故障结束后的“恢复”内运行，否则失败。]
 Fault Should Be Reported: [故障应被报告, 注入故障，持续一段时间后撤除。监督进程应在“发现”内报告包含这个理由的告警且不做修复，否则失败。没有监督进程则跳过用例。]
 Fault Should Raise No Alarm: [故障应无害, 注入故障，持续一段时间后撤除。监督进程对任何节点告警，或之后有节点不在运行，则失败。]

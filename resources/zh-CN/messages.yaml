@@ -4,6 +4,7 @@
 
 "{what} was '{seen}', should be '{wanted}' within {seconds} s; seen: {way}": "{what}为“{seen}”，应在 {seconds} 秒内变为“{wanted}”。经过：{way}"
 "{what} was '{seen}' after {after} s, should be '{wanted}' for {seconds} s": "{after} 秒后{what}为“{seen}”，应在 {seconds} 秒内一直为“{wanted}”"
+"no task ran on {nodes} within {seconds} s after the repair; see the raylet logs there. The driver's output:\n{output}": "修复后 {seconds} 秒内没有任务在 {nodes} 上运行；请查看那里的 raylet 日志。驱动程序的输出：\n{output}"
 "it was detected after {after} s, should be {most} s": "{after} 秒后才发现故障，应在 {most} 秒内发现"
 "the repairs decided after '{fault}' were none, should be at least one": "“{fault}”之后没有决定任何修复，应至少修复一次"
 "the repairs decided during '{fault}' were {repairs}, should be none": "“{fault}”期间决定了修复（{repairs}），不应有任何修复"
@@ -50,6 +51,7 @@
 "the active workers (waiting for {worker})": "活跃的工作节点（等待 {worker}）"
 "the active workers": "活跃的工作节点"
 "the configured workers": "配置的工作节点"
+"the nodes without Ray": "没有运行 Ray 的节点"
 "the workers": "工作节点"
 "the dashboard's session": "仪表盘的会话"
 "Ray's processes on {node}": "{node} 上的 Ray 进程"

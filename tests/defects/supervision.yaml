@@ -211,3 +211,10 @@
   harm: A node that crashes once a week is quarantined in the sixth week.
   caught_by: recovery / Repair Count Is Reset Once A Worker Is Stable
   subtle: true
+- name: a fenced worker comes back unable to start tasks
+  file: on_node/start.py
+  find: '"RAY_USAGE_STATS_ENABLED": "0",'
+  put: '"RAY_USAGE_STATS_ENABLED": "0", **({"RAY_worker_register_timeout_seconds": "0"} if spec["fence"] and spec["role"] == "worker" else {}),'
+  harm: The supervisor, the status and Ray call the repaired worker healthy, but no task ever runs there.
+  caught_by: failure / Node Is Repaired After Its Temp Dir Is Emptied
+  subtle: true

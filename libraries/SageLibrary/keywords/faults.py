@@ -7,6 +7,7 @@ from datetime import timedelta
 
 from robot.api import logger
 from robot.api.deco import keyword
+from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import NodeState
 from sage_cluster.supervision.incidents import UNHEALTHY_STATES
@@ -15,8 +16,9 @@ from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all
 from sage_results.recording.verdict import DeadlineError
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
-from SageLibrary.arguments.node_name import NodeName
+from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
 from SageLibrary.arguments.target import Target
+from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.not_checked import record_not_checked
 from SageLibrary.steps.dependencies import restore_dependencies
@@ -36,11 +38,13 @@ from SageLibrary.steps.health import (
 )
 from SageLibrary.steps.operations import ensure_cluster_running
 from SageLibrary.steps.processes import assert_no_cluster_processes
-from SageLibrary.tags import make_fault_tags
+from SageLibrary.steps.task_check import assert_nodes_run_a_task
+from SageLibrary.tags import CHECK_TAG, make_fault_tags
 from SageLibrary.waiting import format_for_message, scale_seconds, wait_until
 
 ZERO_DURATION = timedelta(seconds=0)
 NODE_STATE_TIMEOUT = timedelta(seconds=10)
+MIN_SLOWDOWN_FOR_ONE_TASK_CHECK = 3.0
 KILL_SCRIPT_TIMEOUT_SECONDS = 10.0
 KILL_USER_PROCESSES_SCRIPT = """
 spared=" $$ "
@@ -66,6 +70,10 @@ class FaultKeywords(Component):
     ``options`` argument takes the fault's own settings, such as ``percent=30``.
     """
 
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
+        self._last_test_with_task_check: list[str] = []
+
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)
     def fault_should_be_repaired(
@@ -81,8 +89,8 @@ class FaultKeywords(Component):
 
         ``noticed`` is the time limit for detecting the fault. ``repaired`` is the time limit for all nodes to run again
         after the fault ends. Fails if a limit is exceeded or nothing is repaired. Each repaired node must have a new
-        raylet, unless only its dashboard was repaired. Without a supervisor, only the ``repaired`` time limit is
-        checked.
+        raylet, unless only its dashboard was repaired. It must then pass `Repaired Node Should Run A Task`, which does
+        not count towards the limits. Without a supervisor, only the ``repaired`` time limit and the task are checked.
 
         The duration ``lasting`` is counted from the moment when the fault takes full effect, for example once the disk
         has filled up. The same applies to the other keywords that inject a fault for a given time.
@@ -91,11 +99,14 @@ class FaultKeywords(Component):
         """
         raylets_before = self.raylets()
         repair_decisions = self._inject_fault_and_await_recovery(kind, target, lasting, noticed, repaired, options)
+        raylets_after = self.raylets()
+        running_nodes = {node for node, raylets in raylets_after.items() if raylets}
+        restarted_nodes = {node for node in running_nodes if raylets_after[node] != raylets_before.get(node)}
         if not self.context.is_supervised:
+            self._check_task(restarted_nodes or running_nodes)
             return
         if not repair_decisions:
             raise AssertionError(f"the repairs decided after '{kind.value}' were none, should be at least one")
-        raylets_after = self.raylets()
         repaired_nodes = {
             node
             for node, _, action in (decision.partition(": ") for decision in repair_decisions)
@@ -108,6 +119,20 @@ class FaultKeywords(Component):
                 f"the nodes whose repair started no raylet were {format_for_message(nodes_with_old_raylet)}, "
                 "should be none"
             )
+        self._check_task(restarted_nodes | {decision.partition(": ")[0] for decision in repair_decisions})
+
+    @keyword(tags=[CHECK_TAG])
+    def repaired_node_should_run_a_task(self, *nodes: NodeName) -> None:
+        """Fails unless each of these nodes runs a Ray task within 30 seconds. Bypasses the cluster manager.
+
+        The task needs no free CPU. On a lab with a slowdown of 3 or more, only the first call in a test runs a task.
+        Reports "not checked" if the task fails while a fault is active, or if the cluster runs in an image that the
+        head's own Ray cannot connect to.
+
+        | Repaired Node Should Run A Task | worker-1 |
+        """
+        require_at_least_one_node(nodes)
+        self._check_task(set(nodes))
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)
@@ -296,6 +321,15 @@ class FaultKeywords(Component):
             self.run_on(node, ["sh", "-c", KILL_USER_PROCESSES_SCRIPT], "sage", KILL_SCRIPT_TIMEOUT_SECONDS)
         for node in nodes:  # a killed process takes a moment to exit
             assert_no_cluster_processes(self.context.lab, node)
+
+    def _check_task(self, nodes: set[str]) -> None:
+        if scale_seconds(1) >= MIN_SLOWDOWN_FOR_ONE_TASK_CHECK:
+            test = [BuiltIn().get_variable_value(name) for name in ("${SUITE NAME}", "${TEST NAME}")]
+            if test == self._last_test_with_task_check:
+                logger.info("this lab is slow, so only a test's first repair is checked with a task")
+                return
+            self._last_test_with_task_check = test
+        assert_nodes_run_a_task(self.context, nodes)
 
     def _inject_fault_and_await_recovery(
         self,

@@ -40,6 +40,26 @@ def test_a_fault_lasts_longer_on_slow_nodes_without_a_supervisor_too(context, mo
     durations, context.is_supervised = [], False
     monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 3.0)
     monkeypatch.setattr(FaultKeywords, "raylets", lambda _: {})
+    monkeypatch.setattr(FaultKeywords, "_check_task", lambda *_: None)
     monkeypatch.setattr(FaultKeywords, "_inject_fault_without_supervisor", lambda *given: durations.append(given[3]))
     FaultKeywords(context).fault_should_be_repaired(FaultKind.FROZEN, Target("worker-1"), timedelta(seconds=5))
     assert durations == [timedelta(seconds=15)]
+
+
+@pytest.mark.parametrize("is_supervised", [True, False])
+@pytest.mark.parametrize(("slowdown", "checks"), [(1.5, 3), (9.0, 2)])
+def test_restarted_nodes_get_a_task_in_each_row_or_on_slow_labs_in_each_table(
+    is_supervised, slowdown, checks, context, monkeypatch
+):
+    checked, variables, context.is_supervised = [], {}, is_supervised
+    raylets = ({"head": (age,), "worker-1": (age,), "worker-2": ("kept",), "spare": ()} for age in ["old", "new"] * 3)
+    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", slowdown)
+    monkeypatch.setattr(faults, "BuiltIn", lambda: SimpleNamespace(get_variable_value=variables.get))
+    monkeypatch.setattr(faults, "assert_nodes_run_a_task", lambda _, nodes: checked.append(nodes))
+    monkeypatch.setattr(FaultKeywords, "raylets", lambda _: next(raylets))
+    monkeypatch.setattr(FaultKeywords, "_inject_fault_and_await_recovery", lambda *_: ["head: fence"])
+    keywords = FaultKeywords(context)
+    for table in ("first", "first", "second"):
+        variables["${TEST NAME}"] = table
+        keywords.fault_should_be_repaired(FaultKind.FROZEN, Target("the head"))
+    assert checked == [{"head", "worker-1"}] * checks
