@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Build the box sage-lab from Debian's own packages, without any box server: a Debian 12 with Ray in /opt/sage.
-# usage: provision/box/build.sh [check|disk [DEBIAN PACKAGE]...|name]
+# usage: provision/box/build.sh [check|clean|disk [DEBIAN PACKAGE]...|name]
 # The box for Vagrant goes to results/box/sage-lab.box. 'disk' makes results/box/sage-lab.raw instead, with which machines by
 # User Mode Linux start, without Vagrant and without a kernel; 'check' only checks what is needed; 'name' prints
-# the name that the box gets in Vagrant, which changes with everything that it is built from.
+# the name that the box gets in Vagrant, which changes only with what goes into it; 'clean' removes what killed builds left.
 # SAGE_RAY      what pip installs; default: Ray with its dashboard, in the versions of constraints.txt
 # SAGE_WHEELS   a directory with the wheels of pip, Ray and its dependencies, to be installed instead
 # SAGE_MIRROR   a Debian mirror for mmdebstrap; default: what this machine's apt uses if it is Debian 12 itself
@@ -21,12 +21,39 @@ suite=bookworm
 python=3.11
 size=6G
 boot_mib=64
+needed_mib=3584
 
 say() { printf '%6s s  %s\n' "$SECONDS" "$*"; }
 fail() { printf 'build.sh: %s\n  -> %s\n' "$1" "$2" >&2; exit 1; }
+python_packages() {
+    if [[ -n "${SAGE_WHEELS:-}" ]]; then
+        (cd "$SAGE_WHEELS" && sha256sum -- *.whl)
+    elif [[ -n "${SAGE_RAY:-}" ]]; then
+        echo "$SAGE_RAY"
+    else
+        echo "${ray[0]}"
+        awk -F == 'NR == FNR { in_box[$0]; next } $1 in in_box' "$here/ray-packages.txt" "$constraints"
+    fi
+}
 name() {
-    local packages="${SAGE_RAY:-}${SAGE_WHEELS:+$(ls "$SAGE_WHEELS")}"
-    echo "sage-lab-$(cat "$0" "$here/provision.sh" "${common[@]}" "$constraints" - <<<"$packages" | sha256sum | cut -c 1-10)"
+    {
+        echo "$suite $python $size $boot_mib"
+        sed -e '1,/^# The recipe\./d' -e '/^ *# /d' -e '/^ *say /d' -e '/^$/d' "$0"
+        cat "$here/provision.sh" "${common[@]}"   # with their comments: the box records the steps' checksums
+        python_packages | LC_ALL=C sort
+    } | sha256sum | sed -E 's/(.{10}).*/sage-lab-\1/'
+}
+remove() { rm -rf --one-file-system -- "$@"; }
+remove_abandoned_builds() {
+    local build
+    for build in "$out"/{sage-build,build}.??????; do
+        [[ -d "$build" && ! -L "$build" && -O "$build" ]] || continue
+        # A running build locks its directory. Those of earlier releases do not, so their age decides.
+        [[ "${build##*/}" == sage-* || (-d "$build/wheels" && -n "$(find "$build" -maxdepth 0 -mtime +0)") ]] || continue
+        flock --nonblock "$build" true || continue
+        say "removing the abandoned build $build"
+        remove "$build"
+    done
 }
 vagrant_key() {   # Vagrant knows where it is installed
     local project
@@ -40,11 +67,12 @@ vagrant_key() {   # Vagrant knows where it is installed
 # What is needed, before anything is made.
 needs=(mmdebstrap:mmdebstrap mke2fs:e2fsprogs debugfs:e2fsprogs)
 [[ "$what" == disk ]] || needs+=(qemu-img:qemu-utils vagrant:vagrant)
+[[ "$what" != clean ]] || needs=()
 for need in "${needs[@]}"; do
     PATH="$PATH:/usr/sbin:/sbin" command -v "${need%:*}" >/dev/null ||
         fail "${need%:*} is not installed" "apt-get install ${need#*:}"
 done
-if [[ "$what" != disk ]]; then
+if [[ "$what" != disk && "$what" != clean ]]; then
     export SAGE_VAGRANT_KEY="${SAGE_VAGRANT_KEY:-$(vagrant_key)}"
     [[ -r "$SAGE_VAGRANT_KEY" ]] || fail "Vagrant's public key is not found" "see whether 'vagrant validate' runs; else install Vagrant again"
 fi
@@ -63,11 +91,23 @@ fi
 mkdir -p "$out"
 # Absolute, as mmdebstrap changes directories. Without links, which 'install -D' of uutils 0.8 replaces by directories.
 out="$(cd "$out" && pwd -P)"
-scratch="$(mktemp -d "$out/build.XXXXXX")"
-trap 'rm -rf -- "$scratch"' EXIT
+exec 7<"$out"
+flock 7   # until the new directory is locked, another build would take it for abandoned
+remove_abandoned_builds
+[[ "$what" != clean ]] || exit 0
+free_mib="$(df --block-size=1M --output=avail "$out" | tail -n 1 | tr -d ' ')"
+((free_mib >= needed_mib)) ||
+    fail "the build needs $needed_mib MiB in $out, and $free_mib MiB are free" "free some space, or set SAGE_BOX_DIRECTORY to a directory on another disk"
+scratch="$(mktemp -d "$out/sage-build.XXXXXX")"
+trap 'remove "$scratch"' EXIT
+exec 8<"$scratch"
+flock 8
+exec 7<&-
+box_name="$(name)"   # now: the sources may change during the build
 root="$scratch/root"
 export PATH="$PATH:/usr/sbin:/sbin" TMPDIR="$scratch"
 
+# The recipe. The commands from here on go into the name of the box.
 say "Ray's wheels for Python $python: ${SAGE_WHEELS:-${ray[0]}}"
 if [[ -n "${SAGE_WHEELS:-}" ]]; then
     install -D -m 644 -t "$scratch/wheels" "$SAGE_WHEELS"/*.whl
@@ -105,7 +145,7 @@ mmdebstrap --mode=root --skip=chroot/mount/sys --variant=minbase --quiet --inclu
 inside() { unshare --mount sh -c 'mount --rbind /dev "$0/dev" && mount --rbind /proc "$0/proc" && exec chroot "$0" /usr/bin/env -i "$@"' "$root" "$@"; }
 
 say "Ray, from the wheels, and the steps that all machines share"
-cp -r "$scratch/wheels" "$root/tmp/sage-wheels"
+mv "$scratch/wheels" "$root/tmp/sage-wheels"
 # Machines by User Mode Linux run the others at their first boot, with settings of their own.
 [[ "$what" == box ]] || common=("$here/machine/30-environment.sh")
 install -D -t "$root/tmp/steps" "${common[@]}"
@@ -172,11 +212,16 @@ fi
 virtual_gib=$((${size%G} + 1))
 truncate --size "${virtual_gib}G" "$root/disk.raw"
 printf 'start=1MiB, size=%sMiB, type=e, bootable\nsize=%s\n' "$boot_mib" "$size" | inside /usr/sbin/sfdisk --quiet /disk.raw
-write() { dd if="$1" of="$root/disk.raw" bs=1M seek="$2" conv=notrunc,sparse status=none; }   # FILE MIB
+mv "$root/disk.raw" "$scratch"
+write() { dd if="$1" of="$scratch/disk.raw" bs=1M seek="$2" conv=notrunc,sparse status=none; }   # FILE MIB
 write "$root/usr/lib/SYSLINUX/mbr.bin" 0
+# Each copy of the system goes as soon as the next is made, so there are never more than two.
+remove "$root"
 write "$scratch/boot.img" 1
 write "$scratch/box.raw" "$((1 + boot_mib))"
-qemu-img convert -O qcow2 "$root/disk.raw" "$scratch/box.img"
+remove "$scratch"/{boot.img,box.raw}
+qemu-img convert -O qcow2 "$scratch/disk.raw" "$scratch/box.img"
+remove "$scratch/disk.raw"
 
 say "box"
 printf '{"provider": "libvirt", "format": "qcow2", "virtual_size": %s}\n' "$virtual_gib" >"$scratch/metadata.json"
@@ -184,5 +229,5 @@ printf '{"provider": "libvirt", "format": "qcow2", "virtual_size": %s}\n' "$virt
 tar --create --file "$scratch/sage-lab.box" --directory "$scratch" metadata.json box.img
 rm -f "$out/sage-lab.box.name"
 mv "$scratch/sage-lab.box" "$out/sage-lab.box"
-name >"$out/sage-lab.box.name"
-say "$out/sage-lab.box, $(du -h "$out/sage-lab.box" | cut -f 1); 'vagrant up' adds it as $(name)"
+echo "$box_name" >"$out/sage-lab.box.name"
+say "$out/sage-lab.box, $(du -h "$out/sage-lab.box" | cut -f 1); 'vagrant up' adds it as $box_name"
