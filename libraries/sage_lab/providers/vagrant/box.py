@@ -5,7 +5,10 @@ If $SAGE_BOX is set, it names the box. Otherwise, a box is built on first use.
 
 from __future__ import annotations
 
+import contextlib
 import os
+import re
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
@@ -16,6 +19,7 @@ from sage_lab.progress import ProgressCallback
 from sage_lab.providers.uml.kernel import get_image_cache_directory
 
 BOX_BUILD_SCRIPT = get_bundled_path("provision/box/build.sh")
+BOX_NAME_PATTERN = re.compile(r"sage-lab-[0-9a-f]{10}")
 _BUILD_LOCK_TIMEOUT_SECONDS = 3600.0
 """Seconds to wait for another process that builds the box."""
 
@@ -44,16 +48,48 @@ def get_wheel_directory() -> Path | None:
     return directory
 
 
-def get_or_build_box(report: ProgressCallback) -> Box:
-    """Return the Vagrant box to use, building it if needed. Progress is passed to ``report``. Raises LabError."""
+def get_vagrant_home() -> Path:
+    return Path(os.environ.get("VAGRANT_HOME") or "~/.vagrant.d").expanduser()
+
+
+def get_box_name() -> str:
+    """Return the name of the box that a new lab would get, without building it. Raises LabError."""
     get_wheel_directory()
     if configured_box := os.environ.get("SAGE_BOX"):
-        return Box(configured_box)
+        return configured_box
     output_lines: list[str] = []
     _run_build_script("name", output_lines.append)
-    name, box_file = output_lines[-1], get_image_cache_directory() / "sage-lab.box"
-    boxes_directory = Path(os.environ.get("VAGRANT_HOME") or "~/.vagrant.d").expanduser() / "boxes"
-    if any((boxes_directory / name).rglob("box.img")):
+    return output_lines[-1]
+
+
+@contextlib.contextmanager
+def lock_usage_records() -> Iterator[Path]:
+    """Lock and yield the directory in which all of this user's checkouts record the boxes that they use."""
+    directory = get_vagrant_home() / "sage-lab"
+    with lock.hold_file_lock(directory / "lock", timeout_seconds=600.0):
+        yield directory
+
+
+def record_use(name: str) -> None:
+    """Protect a box from pruning while ``vagrant up`` has not yet made a machine from it. Raises LabError."""
+    if not BOX_NAME_PATTERN.fullmatch(name):
+        return
+    try:
+        with lock_usage_records() as records:
+            (records / name).touch()
+    except OSError as error:
+        raise LabError(
+            f"the use of the box cannot be recorded: {error}",
+            where=str(get_vagrant_home()),
+            fix="make this directory writable, or set VAGRANT_HOME to another",
+        ) from error
+
+
+def get_or_build_box(report: ProgressCallback) -> Box:
+    """Return the Vagrant box to use, building it if needed. Progress is passed to ``report``. Raises LabError."""
+    name, box_file = get_box_name(), get_image_cache_directory() / "sage-lab.box"
+    record_use(name)
+    if os.environ.get("SAGE_BOX") or any((get_vagrant_home() / "boxes" / name).rglob("box.img")):
         return Box(name)
     with lock.hold_file_lock(get_image_cache_directory() / "box.lock", timeout_seconds=_BUILD_LOCK_TIMEOUT_SECONDS):
         box_name_file = box_file.with_name(f"{box_file.name}.name")
@@ -63,6 +99,15 @@ def get_or_build_box(report: ProgressCallback) -> Box:
             report(f"building the box {name} from Debian's packages, once; it takes a few minutes")
             _run_build_script("box", report)
     return Box(name, str(box_file))
+
+
+def remove_abandoned_builds(report: ProgressCallback) -> None:
+    """Remove the directories of killed builds. Raises LabError.
+
+    The script does this, because the files of a build without root belong to subordinate user IDs.
+    """
+    if any(get_image_cache_directory().glob("*build.??????")):
+        _run_build_script("clean", report)
 
 
 def _run_build_script(build_target: str, report: ProgressCallback) -> None:
