@@ -1,13 +1,16 @@
 # -*- mode: ruby -*-
 # The lab as full virtual machines by libvirt: a head, workers and spares. Suites and `sage-lab` use the machines of
 # `vagrant up` in this directory. docs/labs.md lists the settings.
+require "fileutils"
 require "json"
+require "timeout"
 
 here = File.dirname(File.expand_path(__FILE__))
 project = $sage_project || here # the Vagrantfile of `sage-test init` sets it, and loads this one
 dotfiles = File.expand_path(ENV.fetch("VAGRANT_DOTFILE_PATH", ".vagrant"), project)
 python = ENV.fetch("SAGE_PYTHON", "#{here}/.venv/bin/python")
-command = ARGV.find { |word| !word.start_with?("-") }
+own = "#{dotfiles}/sage-lab"
+command, subcommand = ARGV.grep_v(/\A-/) if (ARGV & %w[-h --help]).empty?
 ENV["VAGRANT_DEFAULT_PROVIDER"] ||= "libvirt"
 
 # HashiCorp's launcher points PATH, SSL_CERT_FILE and others to its embedded directory. pip and apt need the user's own
@@ -16,19 +19,40 @@ embedded, original = ENV["VAGRANT_INSTALLER_EMBEDDED_DIR"], Vagrant.original_env
 changed = embedded && original.key?("PATH") ? ENV.keys.select { |name| ENV[name].b.include?(embedded.b) } : []
 user_env = changed.to_h { |name| [name, original[name]] }
 
-# Before any machine boots: check this host, make the key and the box, and choose the settings that are read below.
-if %w[up reload resume provision].include?(command) && (ARGV & %w[-h --help]).empty?
+boots = %w[up reload resume provision].include?(command) || (command == "snapshot" && %w[restore pop].include?(subcommand))
+installed = ENV["SAGE_PYTHON"] || File.exist?("#{here}/.venv/installed")
+lacks_records = %w[status halt suspend ssh].include?(command) && installed && !File.exist?("#{own}/settings.json")
+
+if (boots || command == "destroy" || lacks_records) && !$sage_lock
   unless Vagrant.has_plugin?("vagrant-libvirt")
     abort "Vagrant has no libvirt plugin\n  -> 'sage-lab doctor' prints the command that installs it"
   end
-  unless ENV["SAGE_PYTHON"] || File.exist?("#{here}/.venv/installed")
-    system(user_env, "#{here}/provision/controller/install.sh", "vm", out: :err) || abort
+  # Held until Vagrant exits. Otherwise a machine that another command is creating would look like a leftover.
+  FileUtils.mkdir_p(dotfiles)
+  $sage_lock = File.open(dotfiles)
+  locked = $sage_lock.flock(File::LOCK_EX | File::LOCK_NB)
+  unless locked || lacks_records
+    warn "==> sage-lab: waiting for another Vagrant command that uses #{dotfiles}"
+    begin
+      locked = Timeout.timeout(3600) { $sage_lock.flock(File::LOCK_EX) }
+    rescue Timeout::Error
+      abort "Another Vagrant command has used #{dotfiles} for an hour\n  -> end it, then try again"
+    end
   end
-  vagrant_key = { "SAGE_VAGRANT_KEY" => Vagrant.source_root.join("keys/vagrant.pub").to_s }
-  system(user_env.merge(vagrant_key), python, "-m", "sage_lab.cli.before_vagrant_up", dotfiles, out: :err) || abort
+  installed || system(user_env, "#{here}/provision/controller/install.sh", "vm", out: :err) || abort
+
+  # Restores lost records and removes leftovers. Before a boot it also checks this host, makes the key, the box and the
+  # networks, and chooses the settings that are read below. It must not outlive the lock.
+  prepare = lambda do |*options|
+    environment = user_env.merge("SAGE_VAGRANT_KEY" => Vagrant.source_root.join("keys/vagrant.pub").to_s)
+    program = ["setpriv", "--pdeathsig", "KILL", python, "-m", "sage_lab.cli.before_vagrant_up"]
+    system(environment, *program, dotfiles, *options, out: :err) || abort
+  end
+  prepare.call(*(boots ? [] : ["--reconcile-only"])) if locked
+  $sage_lock.close if lacks_records
+  at_exit { prepare.call("--reconcile-only") } if command == "destroy"
 end
 
-own = "#{dotfiles}/sage-lab"
 lab = JSON.parse(File.read("#{own}/settings.json")) if File.exist?("#{own}/settings.json")
 
 # All steps as one script: under emulation, each provisioner costs seconds of logins.
@@ -61,6 +85,8 @@ Vagrant.configure("2") do |config|
   unless lab
     made = Dir["#{dotfiles}/machines/*"].map { |path| File.basename(path) }
     (%w[head worker-1 worker-2] | made).each { |name| config.vm.define name }
+    # `destroy` deletes the disk that a missing machine would have. The default prefix may be another project's.
+    config.vm.provider(:libvirt) { |libvirt| libvirt.default_prefix = "sage-lab.unused_" }
     next
   end
 
@@ -75,7 +101,7 @@ Vagrant.configure("2") do |config|
       node.vm.network :private_network,
                       ip: address, auto_config: false, mac: machine["link"],
                       libvirt__network_name: "#{lab['name']}_cluster", libvirt__forward_mode: "none",
-                      libvirt__dhcp_enabled: false
+                      libvirt__dhcp_enabled: false, libvirt__always_destroy: false
 
       node.vm.provider :libvirt do |libvirt|
         libvirt.uri = "qemu:///system"
@@ -93,6 +119,8 @@ Vagrant.configure("2") do |config|
         libvirt.management_network_name = "#{lab['name']}_control"
         libvirt.management_network_address = "#{lab['control']}.0/24"
         libvirt.management_network_mode = "none"
+        libvirt.management_network_mac = machine["control_link"]
+        libvirt.management_network_keep = true # the plugin would remove the networks of halted machines
         # Ray's temporary files have a disk of their own, which can fill, fail and slow down.
         libvirt.storage :file, size: "#{lab['disk_mib']}M", device: "vdb", cache: "unsafe"
         # Unless it appends, libvirt replaces the user's file by one that only root can read. The plugin has no setting
@@ -111,13 +139,6 @@ Vagrant.configure("2") do |config|
       # At every `up`: Vagrant calls a machine provisioned before its provisioners have run. Completed steps are skipped.
       node.vm.provision "file", source: "#{lab['wheels']}/.", destination: "/tmp/sage-wheels", run: "always" if lab["wheels"]
       node.vm.provision "sage-lab", type: "shell", inline: provisioning, env: settings, run: "always"
-
-      next unless name == "head"
-
-      node.trigger.after :destroy do |trigger|
-        trigger.name = "forget the lab"
-        trigger.ruby { system(user_env, python, "-m", "sage_lab.cli", "sweep", "--name", lab["name"], out: File::NULL) }
-      end
     end
   end
 end

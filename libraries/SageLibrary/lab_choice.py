@@ -143,8 +143,7 @@ def _describe_bypassed_machines(name: str) -> str:
 
 def _find_driver(lab: Lab) -> str:
     """Return the value of SAGE_ACCELERATION that matches a running lab, or an empty string if none does."""
-    facts = lab.summary().split(", ")
-    return next((driver for driver, name in DRIVER_DISPLAY_NAMES.items() if name in facts), "")
+    return next((driver for driver, name in DRIVER_DISPLAY_NAMES.items() if name == lab.acceleration), "")
 
 
 def _check_acceleration(lab: Lab) -> None:

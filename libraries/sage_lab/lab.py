@@ -169,6 +169,11 @@ class Lab(compat.DeprecatedLabMixin):
         """Whether the user created the machines with ``vagrant up``. Such machines are not removed with the lab."""
         return self._lab_spec.vagrant_project is not None
 
+    @property
+    def acceleration(self) -> str:
+        """The technology that runs the nodes, such as ``KVM`` or ``software emulation``."""
+        return self._provider.acceleration
+
     def summary(self) -> str:
         """Return a one-line summary of the lab.
 
@@ -177,8 +182,7 @@ class Lab(compat.DeprecatedLabMixin):
         """
         kernel_version, ray_version = self._kernel_and_ray_versions
         return (
-            f"{self.provider}, {self._provider.acceleration}, Linux {kernel_version or 'unknown'}, "
-            f"Ray {ray_version or 'unknown'}"
+            f"{self.provider}, {self.acceleration}, Linux {kernel_version or 'unknown'}, Ray {ray_version or 'unknown'}"
         )
 
     @property

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 from dataclasses import dataclass
@@ -60,6 +61,14 @@ class VagrantProject:
     def lab_name(self) -> str:
         return str(self.read_settings().get("name", LEGACY_LAB_NAME))
 
+    @property
+    def default_lab_name(self) -> str:
+        """The name for a new lab. It includes a hash of the directory, because all users share libvirt's names."""
+        return f"vagrant-{hashlib.sha256(os.fsencode(self.state_directory)).hexdigest()[:6]}"
+
+    def get_machine_id_path(self, name: str) -> Path:
+        return self.state_directory / "machines" / name / "libvirt" / "id"
+
     def read_machine_ids(self) -> dict[str, str]:
         """Return the libvirt ID of each existing Vagrant machine, keyed by machine name."""
         id_files = sorted(self.state_directory.glob("machines/*/libvirt/id"))
@@ -80,7 +89,7 @@ class VagrantProject:
                 f"the settings of Vagrant's machines cannot be read: {error}",
                 where=str(self.settings_path),
                 fix="run the command as the user who ran 'vagrant up'; if the file is damaged, remove it, "
-                "then run 'vagrant destroy -f'",
+                "then run 'vagrant up'",
             ) from error
         if format_problem:
             raise LabError(format_problem, where=str(self.settings_path), fix=UPGRADE_ADVICE)

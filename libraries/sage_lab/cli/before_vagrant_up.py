@@ -1,6 +1,7 @@
 """Prepare the host before Vagrant boots a machine.
 
-The Vagrantfile runs this module with the path of the ``.vagrant`` directory as its only argument.
+The Vagrantfile runs this module with the path of the ``.vagrant`` directory as its argument. With
+``--reconcile-only`` after it, the module only restores lost records and removes leftovers.
 """
 
 from __future__ import annotations
@@ -11,10 +12,11 @@ from pathlib import Path
 import click
 
 from sage_lab.doctor import vm
+from sage_lab.doctor.finding import Finding
 from sage_lab.errors import LabError
-from sage_lab.machine import user_namespace
+from sage_lab.machine import lock, user_namespace
 from sage_lab.providers.registry import Choice
-from sage_lab.providers.vagrant import libvirt, settings
+from sage_lab.providers.vagrant import libvirt, reconciliation, settings
 from sage_lab.providers.vagrant.acceleration import GRANT_KVM_ACCESS_COMMAND, KVM_DEVICE, is_kvm_root_only
 from sage_lab.vagrant_project import VagrantProject
 
@@ -25,9 +27,7 @@ def prepare_host_for_vagrant(project: VagrantProject) -> None:
     findings = [vm.check_libvirtd()] if project.read_machine_ids() else vm.check_libvirt_host(topology)
     if not user_namespace.is_real_root():
         findings.append(vm.check_user_namespaces())
-    for finding in findings:
-        if not finding.good:
-            raise LabError(finding.found, where=finding.check, fix=finding.fix)
+    _require_good(*findings)
     if is_kvm_root_only():
         _print_progress(
             f"warning: only root may open {KVM_DEVICE}, which can slow libvirt down by a minute for each machine; "
@@ -37,14 +37,31 @@ def prepare_host_for_vagrant(project: VagrantProject) -> None:
     settings.prepare_vagrant_up(project, topology, _print_progress)
 
 
+def _run(project: VagrantProject, *, reconcile_only: bool) -> None:
+    _require_good(vm.check_libvirtd())
+    with lock.hold_host_lock():
+        libvirt.start_storage_pool()
+    reconciliation.reconcile(project, _print_progress)
+    if not reconcile_only:
+        reconciliation.power_off_machines_without_address(project, _print_progress)
+        prepare_host_for_vagrant(project)
+
+
+def _require_good(*findings: Finding) -> None:
+    for finding in findings:
+        if not finding.good:
+            raise LabError(finding.found, where=finding.check, fix=finding.fix)
+
+
 def _print_progress(text: str) -> None:
     click.echo(f"==> sage-lab: {text}")
 
 
 if __name__ == "__main__":
+    is_reconcile_only = sys.argv[2:] == ["--reconcile-only"]
     try:
-        prepare_host_for_vagrant(VagrantProject(Path(sys.argv[1])))
+        _run(VagrantProject(Path(sys.argv[1])), reconcile_only=is_reconcile_only)
     except LabError as error:
-        sys.exit(f"No machine was started.\n{error}")
+        sys.exit(str(error) if is_reconcile_only else f"No machine was started.\n{error}")
     except KeyboardInterrupt:
         sys.exit(130)

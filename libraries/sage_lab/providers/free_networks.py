@@ -60,7 +60,9 @@ def choose_subnets(
         if len(free_prefixes) == count:
             return free_prefixes
     raise LabError(
-        f"fewer than {count} networks in {_ADDRESS_POOL} are free", where="this machine", fix="see 'ip route'"
+        f"fewer than {count} networks in {_ADDRESS_POOL} are free",
+        where="this machine",
+        fix="see 'ip route'; for Vagrant, name two other networks, as in SAGE_NETWORKS='10.213.2 10.213.3'",
     )
 
 

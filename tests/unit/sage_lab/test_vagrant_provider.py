@@ -21,7 +21,7 @@ def test_networks_are_free_of_routes_and_of_libvirt_s_own() -> None:
     xml = "<ip address='198.18.3.1' netmask='255.255.255.0'>\n<ip address='198.18.5.1' prefix='25'>"
     assert free_networks.choose_subnets(2, xml, routes) == ["198.18.6", "198.18.7"]
     assert free_networks.choose_subnets(1, "", "[]") == ["198.18.2"]
-    with pytest.raises(LabError, match="are free"):
+    with pytest.raises(LabError, match=r"are free\n.*SAGE_NETWORKS"):
         free_networks.choose_subnets(1, "", '[{"dst": "198.0.0.0/8"}]')
 
 
@@ -68,7 +68,7 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
     ]
     environ = session_log.calls[0]["env"]
     assert environ["SAGE_LAB"] == "t-vm"
-    assert environ["SAGE_NETWORKS"].count("198.18.") == 2
+    assert "SAGE_NETWORKS" not in environ, "the Vagrantfile chooses them, under the host's lock"
     assert environ["VAGRANT_DOTFILE_PATH"] == str(tmp_path / "home" / "t-vm" / "vagrant")
     assert "undefine t-vm_head --managed-save --snapshots-metadata --nvram" in commands_of(player)
     assert not [line for line in commands_of(player) if "t-vm_db" in line], "nobody's machine of this lab"

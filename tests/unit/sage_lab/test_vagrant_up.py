@@ -31,7 +31,7 @@ NODES = ("head", "worker-1", "worker-2")
 LIBVIRT = (
     ("pool-list --name", "default\n"),
     ("list --all --name", ""),
-    ("net-list", ""),
+    *((command, "") for command in ("net-list", "net-define", "net-start", "vol-list")),
     ("domstate", "running\n"),
     ("domifaddr", " vnet0  52:54:00:00:00:01  ipv4  198.18.2.77/24\n"),
 )
@@ -45,9 +45,10 @@ def project(tmp_path, programs, monkeypatch):
     shutil.copy(PROJECT / "Vagrantfile", root)
     (root / "provision").symlink_to(PROJECT / "provision")
     monkeypatch.chdir(root)
-    for name in ("SAGE_LAB", "SAGE_LAB_PROVIDER", "VAGRANT_DOTFILE_PATH"):
+    for name in ("SAGE_LAB", "SAGE_LAB_PROVIDER", "VAGRANT_DOTFILE_PATH", "VAGRANT_HOME"):
         monkeypatch.delenv(name, raising=False)
     settings = {"SAGE_LAB_HOME": tmp_path / "labs", "HOME": tmp_path, "SAGE_BOX": "a-box", "SAGE_ACCELERATION": "qemu"}
+    settings["SAGE_BOX_DIRECTORY"] = tmp_path / "box"
     for name, value in {**settings, "SAGE_NETWORKS": "198.18.2 198.18.3"}.items():
         monkeypatch.setenv(name, str(value))
     monkeypatch.setattr(vm, "check_libvirt_host", lambda _: [])
@@ -116,12 +117,13 @@ def test_demanded_kvm_is_checked_before_the_box_is_built(project, tmp_path, monk
         VagrantProvider("t-kvm", tmp_path, Topology.of(1)).prepare(print)
 
 
-def test_machines_keep_their_settings_and_a_spare_that_exists_starts_with_them(up, monkeypatch):
+def test_machines_keep_their_settings_and_a_spare_that_exists_starts_with_them(up, monkeypatch, capsys):
     before = up.read_settings()
     create(up, "new-worker")
     monkeypatch.setenv("SAGE_BOX", "another")
     monkeypatch.setenv("SAGE_NETWORKS", "198.18.8 198.18.9")
     before_vagrant_up.prepare_host_for_vagrant(up)
+    assert "keep the box a-box; for another" in capsys.readouterr().out
     after = up.read_settings()
     assert [after[key] for key in ("name", "box", "control", "lab_key")] == [
         before[key] for key in ("name", "box", "control", "lab_key")

@@ -92,13 +92,16 @@ def get_or_build_box(report: ProgressCallback) -> Box:
     if os.environ.get("SAGE_BOX") or any((get_vagrant_home() / "boxes" / name).rglob("box.img")):
         return Box(name)
     with lock.hold_file_lock(get_image_cache_directory() / "box.lock", timeout_seconds=_BUILD_LOCK_TIMEOUT_SECONDS):
-        box_name_file = box_file.with_name(f"{box_file.name}.name")
-        if not (
-            box_file.exists() and box_name_file.exists() and box_name_file.read_text(encoding="utf-8").strip() == name
-        ):
+        if not is_built(box_file, name):
             report(f"building the box {name} from Debian's packages, once; it takes a few minutes")
             _run_build_script("box", report)
     return Box(name, str(box_file))
+
+
+def is_built(box_file: Path, name: str) -> bool:
+    """Return whether the file holds the box of this name. Each build replaces the file."""
+    name_file = box_file.with_name(f"{box_file.name}.name")
+    return box_file.exists() and name_file.exists() and name_file.read_text(encoding="utf-8").strip() == name
 
 
 def remove_abandoned_builds(report: ProgressCallback) -> None:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import re
+import tempfile
 from collections.abc import Callable, Iterator, Sequence
+from html import escape
 from pathlib import Path
 
 from sage_lab.errors import (
@@ -21,8 +23,10 @@ from sage_lab.model import Completed, State
 
 _VIRSH_TIMEOUT_SECONDS = 60.0
 _SNAPSHOT_TIMEOUT_SECONDS = 300.0
+_UPLOAD_TIMEOUT_SECONDS = 1800.0
+_VOLUME_SUFFIX_PATTERN = r"(?:\.img|-vd\w\.\w+)"
 QEMU_LOG_DIRECTORY = Path("/var/log/libvirt/qemu")
-_STORAGE_POOL_NAME = "default"
+STORAGE_POOL_NAME = "default"
 _STORAGE_POOL_DIRECTORY = "/var/lib/libvirt/images"
 _NODE_STATE_BY_DOMAIN_STATE: dict[str, State] = {
     "running": "running",
@@ -63,26 +67,26 @@ class Domain:
 
         ``network_prefix`` is a prefix of three octets, such as ``198.18.2``.
         """
-        addresses = re.findall(rf"\s({re.escape(network_prefix)}\.\d+)/", _run_virsh("domifaddr", self.name).stdout)
+        addresses = re.findall(rf"\s({re.escape(network_prefix)}\.\d+)/", run_virsh("domifaddr", self.name).stdout)
         return addresses[-1] if addresses else ""
 
     def power_off(self) -> None:
         if self.read_state() != "stopped":
-            _run_virsh("destroy", self.name)
+            run_virsh("destroy", self.name)
 
     def power_on(self) -> None:
         if self.read_state() == "stopped":
-            _run_virsh("start", self.name)
+            run_virsh("start", self.name)
 
     def freeze(self) -> None:
         """Pause the machine's CPUs. Raises NodeStateError if it is off."""
         if self._require_powered_on("freeze it") == "running":
-            _run_virsh("suspend", self.name)
+            run_virsh("suspend", self.name)
 
     def thaw(self) -> None:
         """Resume the machine's CPUs. Raises NodeStateError if it is off."""
         if self._require_powered_on("thaw it") == "paused":
-            _run_virsh("resume", self.name)
+            run_virsh("resume", self.name)
 
     def set_cluster_link_state(self, *, plugged: bool) -> None:
         """Connect the machine to the cluster network or disconnect it.
@@ -90,9 +94,9 @@ class Domain:
         This also works while the machine is off, and the setting persists across power cycles.
         """
         setlink_arguments = ("domif-setlink", self.name, self._cluster_mac_address, "up" if plugged else "down")
-        _run_virsh(*setlink_arguments, "--config")  # takes effect only at the next start
+        run_virsh(*setlink_arguments, "--config")  # takes effect only at the next start
         if self.read_state() != "stopped":
-            _run_virsh(*setlink_arguments)
+            run_virsh(*setlink_arguments)
 
     def is_cluster_link_connected(self) -> bool:
         """Return whether the machine is connected to the cluster network. This also works while it is off."""
@@ -102,28 +106,28 @@ class Domain:
     def reset(self) -> None:
         """Hard-reset the machine. Raises NodeStateError if it is off."""
         self._require_powered_on("reset it")
-        _run_virsh("reset", self.name)
+        run_virsh("reset", self.name)
 
     def throttle_disk(self, disk: str, bytes_per_second: int | None) -> None:
         """Limit a disk to ``bytes_per_second`` bytes per second. None removes the limit."""
-        _run_virsh("blkdeviotune", self.name, disk, "--total-bytes-sec", str(bytes_per_second or 0), "--live")
+        run_virsh("blkdeviotune", self.name, disk, "--total-bytes-sec", str(bytes_per_second or 0), "--live")
 
     def save_snapshot(self, name: str) -> None:
         """Snapshot the machine's memory and disks, replacing any snapshot of the same name."""
-        if name in _read_virsh_lines("snapshot-list", self.name, "--name"):
-            _run_virsh("snapshot-delete", self.name, name, timeout=_SNAPSHOT_TIMEOUT_SECONDS)
-        _run_virsh("snapshot-create-as", self.name, name, timeout=_SNAPSHOT_TIMEOUT_SECONDS)
+        if name in read_virsh_lines("snapshot-list", self.name, "--name"):
+            run_virsh("snapshot-delete", self.name, name, timeout=_SNAPSHOT_TIMEOUT_SECONDS)
+        run_virsh("snapshot-create-as", self.name, name, timeout=_SNAPSHOT_TIMEOUT_SECONDS)
 
     def restore_snapshot(self, name: str) -> None:
         """Restore a snapshot, leaving the machine paused. Raises LabError if there is no such snapshot."""
-        snapshots = _read_virsh_lines("snapshot-list", self.name, "--name")
+        snapshots = read_virsh_lines("snapshot-list", self.name, "--name")
         if name not in snapshots:
             raise LabError(
                 f"there is no snapshot {name!r}",
                 where=self._node_name,
                 fix=f"snapshots: {', '.join(snapshots) or 'none'}",
             )
-        _run_virsh("snapshot-revert", self.name, name, "--paused", timeout=_SNAPSHOT_TIMEOUT_SECONDS)
+        run_virsh("snapshot-revert", self.name, name, "--paused", timeout=_SNAPSHOT_TIMEOUT_SECONDS)
 
     def _require_powered_on(self, action: str) -> State:
         state = self.read_state()
@@ -136,8 +140,65 @@ class Domain:
 
 def dump_networks_xml() -> str:
     """Return the concatenated XML definitions of all libvirt networks."""
-    names = _read_virsh_lines("net-list", "--all", "--name")
-    return "\n".join(_run_virsh("net-dumpxml", name).stdout for name in names)
+    names = read_virsh_lines("net-list", "--all", "--name")
+    return "\n".join(read_network_xml(name) for name in names)
+
+
+def read_network_xml(name: str, *, live: bool = False) -> str:
+    """Return a network's definition, or with ``live`` the one that it was started with; "" if there is no such network.
+
+    Raises HostCommandError if libvirt does not respond.
+    """
+    result = _run_virsh_unchecked("net-dumpxml", name, *([] if live else ["--inactive"]))
+    if result.returncode != 0 and "failed to get network" not in result.stderr:
+        raise _make_virsh_error(result)
+    return result.stdout.strip()
+
+
+def define_and_start_network(name: str, xml: str) -> None:
+    """Define a network and start it. A network that already runs gets the definition at its next start."""
+    _run_virsh_with_xml(xml, "net-define")
+    if name not in read_virsh_lines("net-list", "--name"):
+        run_virsh("net-start", name)
+
+
+def read_domain_ids() -> dict[str, str]:
+    """Return the UUID of each virtual machine in libvirt, keyed by its name."""
+    rows = (line.split(maxsplit=1) for line in read_virsh_lines("list", "--all", "--name", "--uuid"))
+    return {name: domain_id for domain_id, name in rows}
+
+
+def count_interfaces(domain: str) -> int:
+    return len(read_virsh_lines("domiflist", domain, "--inactive")[2:])
+
+
+def list_domains_with_volumes() -> set[str]:
+    """Return the names of the machines that have a volume in the default pool, whether or not the machines exist."""
+    names = (line.split()[0] for line in read_virsh_lines("vol-list", STORAGE_POOL_NAME)[2:])
+    return {
+        match[1]
+        for name in names
+        if "_vagrant_box_image_" not in name and (match := re.fullmatch(rf"(.+){_VOLUME_SUFFIX_PATTERN}", name))
+    }
+
+
+def read_volume_size(name: str) -> int | None:
+    """Return the length in bytes of a volume's file in the default pool, or None if there is no such volume."""
+    result = _run_virsh_unchecked("vol-info", name, "--pool", STORAGE_POOL_NAME, "--bytes", "--physical")
+    match = re.search(r"Physical:\s+(\d+)", result.stdout)
+    return int(match[1]) if match else None
+
+
+def upload_volume(name: str, image: Path, capacity: int) -> None:
+    """Write a qcow2 image into a volume of the default pool, which is created with ``capacity`` bytes if missing."""
+    if read_volume_size(name) is None:
+        _run_virsh_with_xml(
+            f"<volume><name>{escape(name)}</name><capacity>{capacity}</capacity><allocation>0</allocation><target>"
+            "<format type='qcow2'/><permissions><mode>0644</mode></permissions></target></volume>",
+            "vol-create",
+            STORAGE_POOL_NAME,
+        )
+    run_virsh("vol-upload", name, str(image), "--pool", STORAGE_POOL_NAME, timeout=_UPLOAD_TIMEOUT_SECONDS)
 
 
 def start_storage_pool() -> None:
@@ -146,21 +207,21 @@ def start_storage_pool() -> None:
     The vagrant-libvirt plugin needs an active pool. It creates the pool without autostart, so the pool is inactive
     after a reboot.
     """
-    if _STORAGE_POOL_NAME in _read_virsh_lines("pool-list", "--name"):
+    if STORAGE_POOL_NAME in read_virsh_lines("pool-list", "--name"):
         return
-    if _STORAGE_POOL_NAME not in (pools := _read_virsh_lines("pool-list", "--all", "--name")):
+    if STORAGE_POOL_NAME not in (pools := read_virsh_lines("pool-list", "--all", "--name")):
         # libvirt refuses two pools in one directory, and virt-install puts its "images" pool in the default directory.
         pool_directories = re.findall(
-            r"<path>(.*?)/?</path>", "".join(_run_virsh("pool-dumpxml", pool).stdout for pool in pools)
+            r"<path>(.*?)/?</path>", "".join(run_virsh("pool-dumpxml", pool).stdout for pool in pools)
         )
         directory = (
-            f"{_STORAGE_POOL_DIRECTORY}/{_STORAGE_POOL_NAME}"
+            f"{_STORAGE_POOL_DIRECTORY}/{STORAGE_POOL_NAME}"
             if _STORAGE_POOL_DIRECTORY in pool_directories
             else _STORAGE_POOL_DIRECTORY
         )
-        _run_virsh("pool-define-as", _STORAGE_POOL_NAME, "dir", "--target", directory)
-    _run_virsh("pool-start", _STORAGE_POOL_NAME, "--build")
-    _run_virsh("pool-autostart", _STORAGE_POOL_NAME)
+        run_virsh("pool-define-as", STORAGE_POOL_NAME, "dir", "--target", directory)
+    run_virsh("pool-start", STORAGE_POOL_NAME, "--build")
+    run_virsh("pool-autostart", STORAGE_POOL_NAME)
 
 
 @contextlib.contextmanager
@@ -170,7 +231,7 @@ def transient_domain(name: str, domain_xml_path: Path) -> Iterator[Callable[[], 
     Yields a function that returns whether the machine is still running. Raises HostCommandError on failure.
     """
     try:
-        _run_virsh("create", str(domain_xml_path))
+        run_virsh("create", str(domain_xml_path))
         yield lambda: _run_virsh_unchecked("domstate", name).stdout.strip() == "running"
     finally:
         _run_virsh_unchecked("destroy", name)
@@ -181,7 +242,7 @@ def require_unused_names(domains: Sequence[str], networks: Sequence[str]) -> Non
 
     Without this check, removing the lab would also delete that existing machine, volume or network.
     """
-    taken_names = {*_read_virsh_lines("list", "--all", "--name"), *_read_virsh_lines("net-list", "--all", "--name")} & {
+    taken_names = {*read_virsh_lines("list", "--all", "--name"), *read_virsh_lines("net-list", "--all", "--name")} & {
         *domains,
         *networks,
     }
@@ -195,17 +256,16 @@ def require_unused_names(domains: Sequence[str], networks: Sequence[str]) -> Non
 
 
 def reject_orphaned_domains(domains: Sequence[str]) -> None:
-    """Raise LabNameError if any of the named virtual machines already exists in libvirt.
+    """Raise LabNameError if any of the named virtual machines, or a disk of one, already exists in libvirt.
 
-    Pass only the machines that Vagrant is about to create. If libvirt already has such a machine, the machine is an
-    orphan: Vagrant has no record of it and cannot manage it.
+    Pass only the machines that Vagrant is about to create. Nothing shows who owns such a machine, so it must stay.
     """
-    if taken_names := sorted(set(_read_virsh_lines("list", "--all", "--name")) & set(domains)):
+    existing_names = {*read_virsh_lines("list", "--all", "--name"), *list_domains_with_volumes()}
+    if taken_names := sorted(existing_names & set(domains)):
         raise LabNameError(
-            f"libvirt has machines that Vagrant has no record of: {', '.join(taken_names)}",
+            f"libvirt has machines or disks that Vagrant has no record of: {', '.join(taken_names)}",
             where="libvirt",
-            fix="set SAGE_LAB to another name, or remove each: virsh --connect qemu:///system "
-            "'destroy NAME; undefine NAME --snapshots-metadata --remove-all-storage'",
+            fix="choose another name: SAGE_LAB=NAME vagrant up",
         )
 
 
@@ -222,9 +282,9 @@ def remove_domain(name: str) -> bool:
     """Remove the named machine and its volumes. Returns whether any existed; raises SweepError."""
 
     def iter_removal_commands() -> Iterator[list[str]]:
-        if name in _read_virsh_lines("list", "--all", "--name"):
-            if name in _read_virsh_lines("list", "--name"):
-                yield ["destroy", name]
+        if name in read_virsh_lines("list", "--name"):
+            yield ["destroy", name]
+        if name in read_virsh_lines("list", "--all", "--name"):  # a transient machine is gone by now
             yield ["undefine", name, "--managed-save", "--snapshots-metadata", "--nvram"]
         # A volume can be deleted only after the machine that uses it.
         yield from (["vol-delete", volume, "--pool", pool] for pool, volume in _list_volumes(name))
@@ -237,8 +297,8 @@ def remove_network(name: str) -> bool:
     """Remove the named network. Returns whether it existed; raises SweepError."""
 
     def iter_removal_commands() -> Iterator[list[str]]:
-        if name in _read_virsh_lines("net-list", "--all", "--name"):
-            if name in _read_virsh_lines("net-list", "--name"):
+        if name in read_virsh_lines("net-list", "--all", "--name"):
+            if name in read_virsh_lines("net-list", "--name"):
                 yield ["net-destroy", name]
             yield ["net-undefine", name]
 
@@ -255,7 +315,7 @@ def remove_legacy_lab(lab: str) -> bool:
     try:
         domains = [
             name
-            for name in _read_virsh_lines("list", "--all", "--name")
+            for name in read_virsh_lines("list", "--all", "--name")
             if name.startswith(make_domain_or_network_name(lab, ""))
         ]
     except MissingProgramError:
@@ -272,13 +332,13 @@ def _list_volumes(domain: str) -> list[tuple[str, str]]:
 
     vagrant-libvirt gives the volumes names such as NAME.img and NAME-vdb.qcow2.
     """
-    volume_name_pattern = re.compile(rf"{re.escape(domain)}(\.img|-vd\w\.\w+)")
-    if _STORAGE_POOL_NAME in _read_virsh_lines(
+    volume_name_pattern = re.compile(rf"{re.escape(domain)}{_VOLUME_SUFFIX_PATTERN}")
+    if STORAGE_POOL_NAME in read_virsh_lines(
         "pool-list", "--inactive", "--name"
     ):  # the pool can be inactive after a reboot, which hides its volumes
-        _run_virsh("pool-start", _STORAGE_POOL_NAME)
+        run_virsh("pool-start", STORAGE_POOL_NAME)
     volume_lines_by_pool = {
-        pool: _read_virsh_lines("vol-list", pool)[2:] for pool in _read_virsh_lines("pool-list", "--name")
+        pool: read_virsh_lines("vol-list", pool)[2:] for pool in read_virsh_lines("pool-list", "--name")
     }
     volumes = ((pool, line.split()[0]) for pool, lines in volume_lines_by_pool.items() for line in lines)
     return [(pool, volume) for pool, volume in volumes if volume_name_pattern.fullmatch(volume)]
@@ -300,15 +360,23 @@ def _run_removal_commands(removal_commands: Iterator[list[str]]) -> bool:
     return bool(results)
 
 
-def _read_virsh_lines(*arguments: str) -> list[str]:
-    return [line.strip() for line in _run_virsh(*arguments).stdout.splitlines() if line.strip()]
+def read_virsh_lines(*arguments: str) -> list[str]:
+    return [line.strip() for line in run_virsh(*arguments).stdout.splitlines() if line.strip()]
 
 
-def _run_virsh(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:
+def run_virsh(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:
+    """Run virsh on the system's libvirtd. Raises HostCommandError if it fails."""
     result = _run_virsh_unchecked(*arguments, timeout=timeout)
     if result.returncode != 0:
         raise _make_virsh_error(result)
     return result
+
+
+def _run_virsh_with_xml(xml: str, *arguments: str) -> None:
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8", suffix=".xml") as file:
+        file.write(xml)
+        file.flush()
+        run_virsh(*arguments, file.name)
 
 
 def _run_virsh_unchecked(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:

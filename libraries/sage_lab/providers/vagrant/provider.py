@@ -21,13 +21,14 @@ from sage_cli.data import get_bundled_path
 from sage_lab import files
 from sage_lab.errors import CommandTimeoutError, MachineError, NodeNotReadyError, NodeStateError
 from sage_lab.ledger import Ledger
-from sage_lab.machine import commands, lock, user_namespace
+from sage_lab.machine import commands, user_namespace
 from sage_lab.machine.namespaces import call_on_host
 from sage_lab.model import CONTROLLER_LAST_OCTET, Completed, LabNode, NodeHealth, list_topology_nodes
 from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.vagrant import box, libvirt
 from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES, select_libvirt_driver
+from sage_lab.providers.vagrant.networks import ROLES as NETWORK_ROLES
 from sage_lab.providers.vagrant.settings import make_cluster_mac_address
 from sage_lab.providers.vm_access import VmConnectionPool
 from sage_lab.providers.vm_write_protection import write_protect
@@ -126,7 +127,7 @@ class VagrantProvider(Provider):
 
     def build(self, report: ProgressCallback) -> None:
         """Start the machines in batches, and wait until each is reachable over SSH. Raises LabError on failure."""
-        self._choose_driver_and_networks(report)
+        self._save_settings({"driver": select_libvirt_driver(report)})
         (self.directory / "topology.yaml").write_text(yaml.safe_dump(self._topology.as_dict()), encoding="utf-8")
         self._record_libvirt_resources_in_ledger()
         vagrant = self._make_vagrant_client()
@@ -208,25 +209,11 @@ class VagrantProvider(Provider):
         Cleanup runs in reverse order. The networks are recorded first so that they are removed after the machines.
         """
         domains = [libvirt.make_domain_or_network_name(self.lab, node.name) for node in self.machines]
-        networks = [
-            libvirt.make_domain_or_network_name(self.lab, network_name) for network_name in ("control", "cluster")
-        ]
+        networks = [libvirt.make_domain_or_network_name(self.lab, network_name) for network_name in NETWORK_ROLES]
         libvirt.require_unused_names(domains, networks)
         for kind, names in (("libvirt-network", networks), ("libvirt-domain", domains)):
             for name in names:
                 Ledger(self.directory).record(kind, name)
-
-    def _choose_driver_and_networks(self, report: ProgressCallback) -> None:
-        """Choose the libvirt driver and two free subnets, and save the choices. Call this before creating machines."""
-        driver = select_libvirt_driver(report)
-        networks_xml = libvirt.dump_networks_xml()
-        with lock.hold_host_lock():
-            control_prefix, cluster_prefix = free_networks.choose_subnets(
-                2, networks_xml, labs_directory=self.directory.parent
-            )
-            self._save_settings(
-                {"driver": driver, "control": control_prefix, "cluster": cluster_prefix, "addresses": {}}
-            )
 
     def _connect_to_machines(self, report: ProgressCallback) -> None:
         """Discover the machines that Vagrant started, write the lab's files, and check that SSH logins work.
@@ -312,7 +299,7 @@ class VagrantProvider(Provider):
         )
 
     def _with_saved_addresses(self, node: LabNode) -> LabNode:
-        if not self._saved_settings:
+        if "addresses" not in self._saved_settings:
             return node
         control_address = self._saved_settings["addresses"].get(node.name, node.control_address)
         last_octet = self._saved_settings.get("numbers", {}).get(
@@ -329,7 +316,6 @@ class VagrantProvider(Provider):
         environment = {
             "SAGE_LAB": self.lab,
             "SAGE_TOPOLOGY": str(self.directory / "topology.yaml"),
-            "SAGE_NETWORKS": f"{self._saved_settings['control']} {self._saved_settings['cluster']}",
             "SAGE_ACCELERATION": self._saved_settings["driver"],
             "SAGE_PYTHON": sys.executable,
             "SAGE_CONSOLE": str(self.directory / _CONSOLE_DIRECTORY_NAME),

@@ -20,8 +20,8 @@ from sage_lab.errors import LabBusyError, LabError
 from sage_lab.machine import lock
 from sage_lab.progress import ProgressCallback
 from sage_lab.providers.uml.kernel import get_image_cache_directory
-from sage_lab.providers.vagrant import box
-from sage_lab.providers.vagrant.libvirt import _STORAGE_POOL_NAME, _read_virsh_lines, _run_virsh
+from sage_lab.providers.vagrant import base_image, box
+from sage_lab.providers.vagrant.libvirt import STORAGE_POOL_NAME, read_virsh_lines, run_virsh
 from sage_lab.vagrant_project import VagrantProject
 
 _GRACE_SECONDS = 24 * 3600
@@ -87,18 +87,18 @@ def _prune_store_and_pool(records: Path, wanted: set[str], report: ProgressCallb
     wanted_images = set()
     for directory in stored:
         for disk in directory.rglob("box.img"):
-            image = f"{directory.name}_vagrant_box_image_0_{int(disk.stat().st_mtime)}_box.img"
+            image = base_image.make_volume_name(directory, disk)
             (records / image).touch()  # identifies the image as this user's, also after `vagrant box remove`
             if directory not in unwanted:
                 wanted_images.add(image)
     images = {path.name for path in records.glob("*.img")} - wanted_images
     if images:
-        images &= set(_list_volumes(_STORAGE_POOL_NAME))
+        images &= set(_list_volumes(STORAGE_POOL_NAME))
     if not (images or unwanted):
         return set()
     used_images = _list_used_base_images()
     for image in sorted(images - used_images):
-        _run_virsh("vol-delete", image, "--pool", _STORAGE_POOL_NAME)
+        run_virsh("vol-delete", image, "--pool", STORAGE_POOL_NAME)
         report(f"removed the unused base image {image}")
     used_boxes = {image.partition("_")[0] for image in used_images}
     for directory in unwanted:
@@ -111,14 +111,14 @@ def _prune_store_and_pool(records: Path, wanted: set[str], report: ProgressCallb
 
 
 def _list_volumes(pool: str) -> list[str]:
-    return [re.split(r"\s{2,}", line)[0] for line in _read_virsh_lines("vol-list", pool)[2:]]
+    return [re.split(r"\s{2,}", line)[0] for line in read_virsh_lines("vol-list", pool)[2:]]
 
 
 def _list_used_base_images() -> set[str]:
     """Return the base images that any user's domain or volume refers to. Raises LabError if that cannot be told."""
-    references = "".join(_run_virsh("dumpxml", name).stdout for name in _read_virsh_lines("list", "--all", "--name"))
-    for pool in _read_virsh_lines("pool-list", "--inactive", "--name"):
-        paths = re.findall(r"<path>(.*?)/?</path>", _run_virsh("pool-dumpxml", pool).stdout)
+    references = "".join(run_virsh("dumpxml", name).stdout for name in read_virsh_lines("list", "--all", "--name"))
+    for pool in read_virsh_lines("pool-list", "--inactive", "--name"):
+        paths = re.findall(r"<path>(.*?)/?</path>", run_virsh("pool-dumpxml", pool).stdout)
         if f"pool='{pool}'" in references or any(
             re.search(rf"'{re.escape(path)}/[^/']+'", references) for path in paths
         ):
@@ -127,10 +127,10 @@ def _list_used_base_images() -> set[str]:
                 where="libvirt",
                 fix=f"virsh --connect qemu:///system pool-start {pool}",
             )
-    for pool in _read_virsh_lines("pool-list", "--name"):
-        _run_virsh("pool-refresh", pool)
+    for pool in read_virsh_lines("pool-list", "--name"):
+        run_virsh("pool-refresh", pool)
         for volume in _list_volumes(pool):
-            references += _run_virsh("vol-dumpxml", volume, "--pool", pool).stdout.partition("<backingStore>")[2]
+            references += run_virsh("vol-dumpxml", volume, "--pool", pool).stdout.partition("<backingStore>")[2]
     return set(_BASE_IMAGE_PATTERN.findall(references))
 
 

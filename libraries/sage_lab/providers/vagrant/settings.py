@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import re
 import time
@@ -14,14 +13,12 @@ from sage_cli.data import find_data_path
 from sage_cli.formats import FORMAT_VERSION_ENTRY
 from sage_lab import files
 from sage_lab.errors import LabError
-from sage_lab.machine import lock
 from sage_lab.model import SPARE, LabNode, list_topology_nodes
 from sage_lab.progress import ProgressCallback
-from sage_lab.providers import free_networks
-from sage_lab.providers.vagrant import box, libvirt
+from sage_lab.providers.vagrant import base_image, box, libvirt, networks, pruning
 from sage_lab.providers.vagrant.acceleration import select_libvirt_driver
 from sage_lab.providers.vm_access import MANAGEMENT_SSH_PORT
-from sage_lab.state import get_lab_directory, get_state_directory, write_json_atomically
+from sage_lab.state import get_lab_directory, write_json_atomically
 from sage_lab.topology import MIB, Topology
 from sage_lab.vagrant_project import LEGACY_LAB_NAME, VagrantProject
 
@@ -49,7 +46,7 @@ def load_requested_topology(project: VagrantProject) -> Topology:
 
 
 def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progress: ProgressCallback) -> None:
-    """Save the settings that the Vagrantfile reads, and create the SSH key, Vagrant box and console logs.
+    """Save the settings that the Vagrantfile reads, and create the SSH key, Vagrant box, console logs and networks.
 
     Existing machines keep their settings. Raises LabError on failure.
     """
@@ -59,6 +56,12 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
     nodes = list_topology_nodes(replace(topology, spares=tuple(dict.fromkeys((*topology.spares, SPARE)))))
     _require_unchanged_node_numbers(saved_settings, machine_id_by_name, nodes)
     lab_name = saved_settings.get("name") or _choose_lab_name(project, is_new_lab=not machine_id_by_name)
+    prefixes = (
+        [saved_settings[role] for role in networks.ROLES]
+        if saved_settings
+        else _read_requested_prefixes(is_new_lab=not machine_id_by_name)
+    )
+    networks.reject_claim_of_another(project, lab_name)
     libvirt.reject_orphaned_domains(
         [
             libvirt.make_domain_or_network_name(lab_name, node.name)
@@ -67,13 +70,10 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
         ]
     )
     libvirt_driver = _choose_libvirt_driver(saved_settings, report_progress)
-    # All machines of a lab need the same Ray, so a new machine uses the same box as the others.
-    selected_box = (
-        box.Box(saved_settings["box"], saved_settings["box_url"])
-        if saved_settings
-        else box.get_or_build_box(report_progress)
-    )
-    if not project.key_path.exists():
+    selected_box = _prepare_box(saved_settings, report_progress)
+    key_paths = (project.key_path, project.key_path.with_suffix(".pub"))
+    if not all(path.exists() and path.stat().st_size for path in key_paths):
+        project.key_path.unlink(missing_ok=True)
         files.create_ssh_key(project.key_path, lab_name)
     console_directory = Path(os.environ.get("SAGE_CONSOLE") or project.settings_path.with_name("console")).absolute()
     machine_settings = [
@@ -81,6 +81,7 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
             "name": node.name,
             "number": node.number,
             "link": make_cluster_mac_address(node),
+            "control_link": f"02:00:c6:13:00:{node.number:02x}",
             "autostart": node.name != SPARE or SPARE in (*topology.spares, *machine_id_by_name),
             "console": _create_console_log(
                 console_directory / f"{libvirt.make_domain_or_network_name(lab_name, node.name)}.console.log",
@@ -111,24 +112,36 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
         "lab_key": project.key_path.with_suffix(".pub").read_text(encoding="utf-8").strip(),
         "operator_key": _read_user_public_key(),
     }
-    control_network_prefix, cluster_network_prefix = (
-        (saved_settings["control"], saved_settings["cluster"])
-        if saved_settings
-        else _choose_network_prefixes(is_new_lab=not machine_id_by_name)
-    )
-    write_json_atomically(
-        project.settings_path, {**settings, "control": control_network_prefix, "cluster": cluster_network_prefix}
-    )
+    write_json_atomically(project.settings_path, networks.claim_networks(project, settings, prefixes))
+
+
+def _prepare_box(saved_settings: dict[str, Any], report_progress: ProgressCallback) -> box.Box:
+    """Return the lab's box, ready for use. Its machines need the same Ray, so a new one gets the box of the others."""
+    pruning.prune_boxes(report_progress, keep=[saved_settings["box"]] if saved_settings else [])
+    if saved_settings:
+        selected_box = box.Box(saved_settings["box"], saved_settings["box_url"])
+        if (current_name := box.get_box_name()) != selected_box.name:
+            report_progress(
+                f"the machines keep the box {selected_box.name}; for {current_name}, run 'vagrant destroy -f' first"
+            )
+    else:
+        selected_box = box.get_or_build_box(report_progress)
+    if selected_box.url and not box.is_built(Path(selected_box.url), selected_box.name):
+        selected_box = box.Box(selected_box.name)  # the file holds another box by now
+    base_image.install_box(selected_box, report_progress)
+    return selected_box
 
 
 def _choose_lab_name(project: VagrantProject, *, is_new_lab: bool) -> str:
-    """Return the lab name for a Vagrant project.
-
-    The default name includes a hash of the project's directory. This avoids name clashes with other users' labs in
-    libvirt.
-    """
-    unique_name = f"vagrant-{hashlib.sha256(os.fsencode(project.state_directory)).hexdigest()[:6]}"
-    return get_lab_directory(os.environ.get("SAGE_LAB") or (unique_name if is_new_lab else LEGACY_LAB_NAME)).name
+    """Return the name for a lab without saved settings: a new one, or one from the first releases."""
+    if not is_new_lab and any(name.startswith(f"{project.default_lab_name}_") for name in libvirt.read_domain_ids()):
+        raise LabError(
+            "an earlier release made these machines, and their settings are lost",
+            where=str(project.settings_path),
+            fix="vagrant destroy -f",
+        )
+    default_name = project.default_lab_name if is_new_lab else LEGACY_LAB_NAME
+    return get_lab_directory(os.environ.get("SAGE_LAB") or default_name).name
 
 
 def _choose_libvirt_driver(saved_settings: dict[str, Any], report_progress: ProgressCallback) -> str:
@@ -153,12 +166,11 @@ def _choose_cpu_count(libvirt_driver: str) -> int:
     return min(2, os.cpu_count() or 1) if libvirt_driver == "kvm" else 1
 
 
-def _choose_network_prefixes(*, is_new_lab: bool) -> list[str]:
+def _read_requested_prefixes(*, is_new_lab: bool) -> list[str]:
     prefixes_text = os.environ.get("SAGE_NETWORKS") or ("" if is_new_lab else _LEGACY_NETWORK_PREFIXES)
     if not prefixes_text:
-        with lock.hold_host_lock():
-            return free_networks.choose_subnets(2, libvirt.dump_networks_xml(), labs_directory=get_state_directory())
-    if not (match := _NETWORK_PREFIXES_PATTERN.fullmatch(prefixes_text.strip())):
+        return []
+    if not (match := _NETWORK_PREFIXES_PATTERN.fullmatch(prefixes_text.strip())) or match[1] == match[2]:
         raise LabError(
             f"SAGE_NETWORKS is {prefixes_text!r}",
             where="environment",
