@@ -18,6 +18,7 @@ RAY_RELEASES = (
 """The newest patch of each minor release that pyproject.toml allows."""
 DEFECT_SHARDS = 60
 WITH_ENGINE_LAB = "scripts/engines/with-lab.sh"
+WITH_LIBVIRT = "scripts/with-libvirt.sh"
 APPLICATION_ROWS = (
     "A Service Survives A Killed Raylet",
     "A Service Loses No Writes When Its Database Is Killed",
@@ -93,6 +94,7 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
         "production": (suite("production"),),
         "training": (suite("training"),),
         "lab": (integration("lab", "**/test_*.py"),),
+        "vagrant": (Pytest("vagrant", paths=("tests/vagrant",), wrapper=(WITH_LIBVIRT,)),),
         "images": (
             Suites("in-an-image", (WITH_ENGINE_LAB, "docker"), path="robot/lifecycle.robot"),
             *(

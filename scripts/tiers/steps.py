@@ -47,10 +47,14 @@ class TestStep(Step):
 
 @dataclass(frozen=True)
 class Pytest(TestStep):
-    """The tests in ``paths`` that match the expression ``markers``. Unit tests run in parallel."""
+    """The tests in ``paths`` that match the expression ``markers``. Unit tests run in parallel.
+
+    ``wrapper`` is a command that provides what the tests need, and runs the rest of its command line.
+    """
 
     paths: tuple[str, ...] = ()
     markers: str = ""
+    wrapper: tuple[str, ...] = ()
 
     def command(self, directory: Path) -> list[str]:
         return self._make_command(directory, self.result_file(directory), "--cache-clear", *self.arguments)
@@ -74,6 +78,7 @@ class Pytest(TestStep):
 
     def _make_command(self, directory: Path, result_file: Path, *options: str) -> list[str]:
         return [
+            *self.wrapper,
             "pytest" if self.on_nodes else "scripts/unit.sh",
             *("--override-ini", f"cache_dir={directory.absolute()}/.pytest_cache/{self.name}"),
             *("--junitxml", str(result_file), "--durations=25", "-m", self.markers),

@@ -45,6 +45,7 @@ def project(tmp_path, monkeypatch):
     for name in (".venv/bin/pytest", ".venv/bin/sage-test", ".venv/bin/coverage", "scripts/unit.sh", "system/make"):
         make_program(tmp_path / name, RUNNER)
     make_program(tmp_path / contents.WITH_ENGINE_LAB, '#!/bin/sh\nshift; exec "$@"\n')
+    make_program(tmp_path / contents.WITH_LIBVIRT, '#!/bin/sh\nexec "$@"\n')
     for name in (".venv/bin/sage-lab", "scripts/lint.sh", "scripts/oldest.sh"):
         make_program(tmp_path / name, "#!/bin/sh\n")
     make_program(tmp_path / "system/git", "#!/bin/sh\necho ${COMMIT:-one}\n")
