@@ -32,7 +32,7 @@ if (boots || command == "destroy" || lacks_records) && !$sage_lock
   $sage_lock = File.open(dotfiles)
   locked = $sage_lock.flock(File::LOCK_EX | File::LOCK_NB)
   unless locked || lacks_records
-    warn "==> sage-lab: waiting for another Vagrant command that uses #{dotfiles}"
+    $stderr.puts "==> sage-lab: waiting for another Vagrant command that uses #{dotfiles}"
     begin
       locked = Timeout.timeout(3600) { $sage_lock.flock(File::LOCK_EX) }
     rescue Timeout::Error

@@ -14,6 +14,18 @@ from tests.support.vagrant import POOL, Checkout, list_leftovers, virsh
 ROOT = Path(__file__).parents[2]
 
 
+def empty_libvirt():
+    for name in [*list_leftovers(), *(path.name for path in POOL.glob("blank_*"))]:
+        removals = (
+            "destroy",
+            "undefine --snapshots-metadata",
+            "net-destroy",
+            "net-undefine",
+            "vol-delete --pool default",
+        )
+        virsh("; ".join(f"{removal} {name}" for removal in removals), check=False)
+
+
 @pytest.fixture(autouse=True)
 def box_image(tmp_path, monkeypatch):
     if b"own-libvirt.sh" not in Path("/proc/1/cmdline").read_bytes():
@@ -39,17 +51,10 @@ def box_image(tmp_path, monkeypatch):
     )
     subprocess.run(["qemu-img", "create", "-q", "-f", "qcow2", image, "1G"], check=True)
     subprocess.run(["qemu-io", "-c", "write -q -P 7 0 100M", image], check=True)
+    empty_libvirt()  # the pool outlives a killed run
     yield image
     image.unlink()
-    for name in [*list_leftovers(), *(path.name for path in POOL.glob("blank_*"))]:
-        removals = (
-            "destroy",
-            "undefine --snapshots-metadata",
-            "net-destroy",
-            "net-undefine",
-            "vol-delete --pool default",
-        )
-        virsh("; ".join(f"{removal} {name}" for removal in removals), check=False)
+    empty_libvirt()
 
 
 @pytest.fixture

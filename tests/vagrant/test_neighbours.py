@@ -51,7 +51,7 @@ def test_a_lab_stays_with_its_directory_when_that_is_copied_or_moved(checkout, m
 def test_a_lab_of_an_earlier_release_without_records_is_cured_by_destroy(checkout, tmp_path):
     checkout.up()
     for name in virsh("net-list --name").split():
-        xml = re.sub(r"<metadata>.*</metadata>", "", virsh(f"net-dumpxml {name} --inactive"), flags=re.DOTALL)
+        xml = re.sub(r"<metadata.*</metadata>", "", virsh(f"net-dumpxml {name} --inactive"), flags=re.DOTALL)
         (tmp_path / "network.xml").write_text(xml)
         virsh(f"net-define {tmp_path}/network.xml")
     checkout.delete_records()
