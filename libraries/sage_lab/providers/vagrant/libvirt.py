@@ -172,12 +172,16 @@ def count_interfaces(domain: str) -> int:
     return len(read_virsh_lines("domiflist", domain, "--inactive")[2:])
 
 
+def list_volume_names(pool: str) -> list[str]:
+    # A name may contain a space. It ends at the gap between the columns, or where the path begins.
+    return [re.split(r"\s{2,}|\s/", line)[0] for line in read_virsh_lines("vol-list", pool)[2:]]
+
+
 def list_domains_with_volumes() -> set[str]:
     """Return the names of the machines that have a volume in the default pool, whether or not the machines exist."""
-    names = (line.split()[0] for line in read_virsh_lines("vol-list", STORAGE_POOL_NAME)[2:])
     return {
         match[1]
-        for name in names
+        for name in list_volume_names(STORAGE_POOL_NAME)
         if "_vagrant_box_image_" not in name and (match := re.fullmatch(rf"(.+){_VOLUME_SUFFIX_PATTERN}", name))
     }
 
@@ -337,10 +341,7 @@ def _list_volumes(domain: str) -> list[tuple[str, str]]:
         "pool-list", "--inactive", "--name"
     ):  # the pool can be inactive after a reboot, which hides its volumes
         run_virsh("pool-start", STORAGE_POOL_NAME)
-    volume_lines_by_pool = {
-        pool: read_virsh_lines("vol-list", pool)[2:] for pool in read_virsh_lines("pool-list", "--name")
-    }
-    volumes = ((pool, line.split()[0]) for pool, lines in volume_lines_by_pool.items() for line in lines)
+    volumes = ((pool, name) for pool in read_virsh_lines("pool-list", "--name") for name in list_volume_names(pool))
     return [(pool, volume) for pool, volume in volumes if volume_name_pattern.fullmatch(volume)]
 
 

@@ -21,7 +21,7 @@ from sage_lab.machine import lock
 from sage_lab.progress import ProgressCallback
 from sage_lab.providers.uml.kernel import get_image_cache_directory
 from sage_lab.providers.vagrant import base_image, box
-from sage_lab.providers.vagrant.libvirt import STORAGE_POOL_NAME, read_virsh_lines, run_virsh
+from sage_lab.providers.vagrant.libvirt import STORAGE_POOL_NAME, list_volume_names, read_virsh_lines, run_virsh
 from sage_lab.vagrant_project import VagrantProject
 
 _GRACE_SECONDS = 24 * 3600
@@ -93,7 +93,7 @@ def _prune_store_and_pool(records: Path, wanted: set[str], report: ProgressCallb
                 wanted_images.add(image)
     images = {path.name for path in records.glob("*.img")} - wanted_images
     if images:
-        images &= set(_list_volumes(STORAGE_POOL_NAME))
+        images &= set(list_volume_names(STORAGE_POOL_NAME))
     if not (images or unwanted):
         return set()
     used_images = _list_used_base_images()
@@ -108,10 +108,6 @@ def _prune_store_and_pool(records: Path, wanted: set[str], report: ProgressCallb
             (records / directory.name).unlink(missing_ok=True)
             report(f"removed the unused box {directory.name}")
     return used_boxes
-
-
-def _list_volumes(pool: str) -> list[str]:
-    return [re.split(r"\s{2,}", line)[0] for line in read_virsh_lines("vol-list", pool)[2:]]
 
 
 def _list_used_base_images() -> set[str]:
@@ -129,7 +125,7 @@ def _list_used_base_images() -> set[str]:
             )
     for pool in read_virsh_lines("pool-list", "--name"):
         run_virsh("pool-refresh", pool)
-        for volume in _list_volumes(pool):
+        for volume in list_volume_names(pool):
             references += run_virsh("vol-dumpxml", volume, "--pool", pool).stdout.partition("<backingStore>")[2]
     return set(_BASE_IMAGE_PATTERN.findall(references))
 
@@ -143,7 +139,7 @@ def _prune_box_file(wanted: set[str], report: ProgressCallback) -> None:
     if directory.stat().st_uid != os.geteuid() or directory.stat().st_mode & (stat.S_IWGRP | stat.S_IWOTH):
         return
     with contextlib.suppress(LabBusyError), lock.hold_file_lock(directory / "box.lock", timeout_seconds=0):
-        if _is_recent(box_file) or (name_file.exists() and name_file.read_text(encoding="utf-8").strip() in wanted):
+        if _is_recent(box_file) or any(box.is_built(box_file, name) for name in wanted):
             return
         name_file.unlink(missing_ok=True)
         box_file.unlink()
