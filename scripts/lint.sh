@@ -9,7 +9,7 @@ trap wait EXIT
 env --default-signal=INT mypy -p sage_cluster -p sage_lab -p SageLibrary -p sage_results -p sage_test -p sage_cli -p benchmarks \
     -p scripts.tiers &
 types=$!
-ruff check .
+ruff check --no-cache .  # its cache misses that a new directory changes the order of imports
 ruff format --check .
 lint-imports --verbose | tail -n 4
 shellcheck --severity=warning scripts/*.sh scripts/*/*.sh provision/*/*.sh provision/*/*/*.sh .ci/run
