@@ -83,11 +83,23 @@ def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_
 def reclassify_starved_workload(error: Exception, evaluation: WorkloadEvaluation, monitor: StallMonitor) -> Exception:
     """Convert a workload's ``error`` to InfraError if the workload failed only because the lab got too little CPU.
 
-    The error is converted only if every violation is a stall that would have stayed within its time limit without the
-    CPU starvation. If a service's stall is too long even without it, WrongResultError is returned, which nothing
-    excuses later. Otherwise, ``error`` is returned unchanged.
+    The error is converted if every violation is a stall that would have stayed within its time limit without the CPU
+    starvation, or if only time limits were missed and the lab was starved for much of each stall. Failing that, a
+    service's stall that is too long even without the starvation gives a WrongResultError, which nothing excuses later.
+    Otherwise, ``error`` is returned unchanged.
     """
     violations = evaluation.violations
+    if all(violation.is_time_limit_violation for violation in violations):
+        # Heavy load costs more than the measured time: it also slows down a lab that runs, and the requests' sender.
+        errors = [
+            reclassify_if_cpu_starved(
+                error, stall.seconds - monitor.subtract_lost_time(stall.start_time, stall.seconds), stall.seconds
+            )
+            for violation in violations
+            if (stall := violation.stall)
+        ]
+        if errors and error not in errors:
+            return errors[0]
     if evaluation.history.http_workload_names and any(
         monitor.subtract_lost_time(stall.start_time, stall.seconds) > stall.limit_seconds
         for violation in violations

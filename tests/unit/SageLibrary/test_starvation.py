@@ -126,6 +126,8 @@ def test_a_polling_timeout_is_infra_under_starvation(monkeypatch, retried, suffi
         (10.4, 2, 9, InfraError),
         (10.4, 0.6, 9, DeadlineError),  # the controller alone takes this much
         (15, 3, 9, DeadlineError),  # too long even without the starvation
+        (30, 15, 9, InfraError),  # too long without it, but nothing can be measured under such load
+        (30, 15, 8, WrongResultError),
         (10.4, 2, 8, WrongResultError),
     ],
 )
