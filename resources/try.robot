@@ -19,9 +19,9 @@ Job Survives A Killed Worker Process    worker process killed    each component 
 Job Survives A Killed Raylet    raylet killed    each component    0 s
 Job Survives A Power Cut On A Worker    power cut    each component    4 s
 Job Survives An Eviction    evicted    each component    4 s
-Job Survives A Frozen Worker    frozen    each component    5 s
-Job Survives A Network Partition    isolated    each component    5 s
-Job Survives CPU Load On Every Node    cpu hog    every node    10 s
+Job Survives A Frozen Worker    frozen    each component    8 s
+Job Survives A Network Partition    isolated    each component    8 s
+Job Survives CPU Load On Every Node    cpu hog    every node    10 s    niceness=15
 Job Survives A Killed Dashboard    dashboard killed    the head    0 s
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cache
 
 from robot import running
 
@@ -18,7 +19,9 @@ DEFAULT_SERVICE_GUARANTEES = ("answer at least 95 %", "stall at most 5 s")
 DEFAULT_FAULTS_PER_DEPENDENCY = ("dependency killed", "power cut", "frozen", "isolated")
 OPTIONAL_FAULTS = ("lost for good", "head lost")
 """The faults of production that are tried only on request. A job cannot outlive its head."""
-DEFAULT_FAULT_DURATION = "5 s"
+DEFAULT_FAULT_DURATION = "8 s"
+"""Well above the default stall limit, so that chance does not judge a service that waits for the fault to end."""
+DEPENDENCY_FAULT_DURATION = "5 s"
 
 
 @dataclass(frozen=True)
@@ -31,6 +34,8 @@ class FaultTestRow:
     duration: str
     upgraded_application: str = ""
     notice: str = ""
+    option_cells: tuple[str, ...] = ()
+    """The fault's options, each as ``name=value``."""
 
     def to_robot_cells(
         self,
@@ -47,6 +52,7 @@ class FaultTestRow:
         return [
             *map(escape_robot_cell, (self.fault, self.target, self.duration, *guarantees)),
             *format_named_arguments({**check_commands, "upgrade": self.upgraded_application, "notice": self.notice}),
+            *self.option_cells,
         ]
 
 
@@ -67,8 +73,7 @@ def make_fault_rows(
 
     Raises ValueError if a fault or the target is invalid.
     """
-    suite = running.TestSuite.from_file_system(get_bundled_path("resources/try.robot"))
-    default_row_by_fault = {test.body[0].args[0]: FaultTestRow(test.name, *test.body[0].args) for test in suite.tests}
+    default_row_by_fault = _read_default_rows()
     dependency_targets = [f"{DEPENDENCY_TARGET_PREFIX} {name.lower()}" for name in dependencies]
     rows: list[FaultTestRow] = []
     for fault in dict.fromkeys(map(Faults.parse, faults)):
@@ -113,11 +118,23 @@ def list_untried_faults(rows: Sequence[FaultTestRow], *, is_service: bool) -> li
     ]
 
 
+@cache
+def _read_default_rows() -> Mapping[str, FaultTestRow]:
+    rows = {}
+    for test in running.TestSuite.from_file_system(get_bundled_path("resources/try.robot")).tests:
+        fault, target, duration, *option_cells = test.body[0].args
+        rows[fault] = FaultTestRow(test.name, fault, target, duration, option_cells=tuple(option_cells))
+    return rows
+
+
 def _make_row(fault: str, target: str) -> FaultTestRow:
     name = f"{fault} on {target}" if target else fault
+    duration = DEPENDENCY_FAULT_DURATION if Target(target).dependencies else DEFAULT_FAULT_DURATION
+    default_rows = [row for row in _read_default_rows().values() if row.fault in Faults(fault).names]
     return FaultTestRow(
         name.title(),
         fault,
         target or get_implied_target(fault) or EACH_COMPONENT,
-        "0 s" if is_instantaneous(fault) else DEFAULT_FAULT_DURATION,
+        "0 s" if is_instantaneous(fault) else duration,
+        option_cells=tuple(cell for row in default_rows for cell in row.option_cells),
     )

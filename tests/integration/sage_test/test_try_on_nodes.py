@@ -58,6 +58,13 @@ serve.start(http_options=dict(port=8123))
 serve.run(answer.bind())
 serve.shutdown()
 """
+SOUND_SERVICE = """
+from ray import serve
+@serve.deployment(num_replicas=2, max_replicas_per_node=1)
+def answer(_):
+    return 42
+app = answer.bind()
+"""
 # With Serve's default of 5 ongoing requests, one surviving replica would have no capacity beyond try's 10 a second.
 GREEDY = (
     "max_ongoing_requests=50, "
@@ -97,7 +104,7 @@ def start(tmp_path):
             Path(sys.executable).with_name("sage-test"),
             "try",
             "app.py",
-            *(f"--fault={name}" for name in fault.split(", ")),
+            *(f"--fault={name}" for name in fault.split(", ") if name),
         ]
         environ = {**os.environ, "SAGE_LAB": LAB}
         started.append(subprocess.Popen(command, cwd=tmp_path, env=environ, stdout=subprocess.PIPE, text=True))
@@ -115,6 +122,12 @@ def test_an_application_gets_its_verdict(start, program, fault, status, text):
     process = start(program, fault)
     output = process.communicate(timeout=600)[0]
     assert (process.returncode, text in output) == (status, True), output
+
+
+def test_a_sound_service_passes_without_any_option(start):
+    process = start(SOUND_SERVICE, "")
+    output = process.communicate(timeout=900)[0]
+    assert (process.returncode, "8 passed" in output) == (0, True), output
 
 
 def test_a_job_whose_task_is_retried_runs_once_for_each_fault(start, tmp_path):

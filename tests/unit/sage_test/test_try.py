@@ -55,6 +55,15 @@ def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
     assert ("head.num_cpus", "0") in [step.args for step in suite.resource.keywords[0].body]
 
 
+@pytest.mark.parametrize("options", ["", "--fault 'cpu hog' --fault frozen --target worker-1"])
+def test_no_default_fault_outranks_rays_workers_or_ends_near_the_stall_limit(tried, tmp_path, options):
+    assert tried(f"serve.yaml {options}").exit_code == 0
+    suite = running.TestSuite.from_file_system(tmp_path / "results/try/try.robot")
+    rows = {test.body[0].args[0]: test.body[0].args[2:] for test in suite.tests}
+    assert "niceness=15" in rows["cpu hog"]
+    assert (rows["frozen"][0], rows["frozen"][-1]) == ("8 s", "stall at most 5 s")
+
+
 SHOP = "orders/serve.yaml --requests requests.csv --dependency 'postgresql init=orders/schema.sql'"
 
 

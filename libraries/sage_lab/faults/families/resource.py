@@ -56,7 +56,10 @@ KINDS = (
         Family.RESOURCE,
         "Runs busy loops as root.",
         OnNodeInjector(CpuHog),
-        (Option("processes", os.cpu_count() or 1, "the number of loops", least=1, most=256),),
+        (
+            Option("processes", os.cpu_count() or 1, "the number of loops", least=1, most=256),
+            Option("niceness", 0, "the loops' nice value; that of Ray's workers is 15", least=0, most=19),
+        ),
         at_random=SHORT_RANDOM_INJECTION,
     ),
     Kind(

@@ -19,11 +19,12 @@ _NO_MEMORY_LIMIT_THRESHOLD_BYTES = 1 << 60
 
 
 class CpuHog(Effect):
-    """Loads the CPU with busy loops. The option ``processes`` sets the number of loops."""
+    """Loads the CPU with busy loops. The option ``processes`` sets their number, and ``niceness`` their priority."""
 
     needs_background_process = True
 
     def keep_active(self) -> None:
+        os.nice(int(self.plan["niceness"]))
         for _ in range(int(self.plan["processes"]) - 1):
             if os.fork() == 0:
                 break
