@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import re
+import unicodedata
 from collections.abc import Callable, Iterable
 from enum import Enum
 from typing import TypeVar
@@ -19,6 +20,7 @@ def normalise_name(text: str) -> str:
 
     Full-width characters become ASCII. The minus sign in a text such as ``within -5 s`` is kept.
     """
+    text = unicodedata.normalize("NFC", text)
     return " ".join(re.split(r"(?:[\s_]|(?<!\s)-|-(?![\d.]))+", to_half_width(text).strip().lower()))
 
 

@@ -6,6 +6,7 @@ import codecs
 import csv
 import io
 import re
+import unicodedata
 from collections import Counter
 from pathlib import Path
 
@@ -28,7 +29,7 @@ def read_csv_rows(path: Path) -> dict[int, dict[str, str]]:
         rows = {number: cells for number, cells in enumerate(reader, start=1) if any(map(str.strip, cells))}
     except csv.Error as error:
         raise ValueError(f"{path}, line {reader.line_num}: {error}; check the quotes") from error
-    column_names = [name.strip() for name in rows.pop(min(rows, default=0), [])]
+    column_names = [unicodedata.normalize("NFC", name.strip()) for name in rows.pop(min(rows, default=0), [])]
     if not rows:
         raise ValueError(f"{path} has no data; write the column names in the first row, and values below them")
     if duplicate_names := [name for name, count in Counter(column_names).items() if name and count > 1]:

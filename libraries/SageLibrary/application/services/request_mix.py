@@ -2,19 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import re
+import unicodedata
+from collections.abc import Iterator, Mapping, Sequence
+from difflib import get_close_matches
 from pathlib import Path
+
+from robot.api import logger
 
 from SageLibrary.application.services.csv_table import read_csv_rows
 from SageLibrary.application.services.headers import parse_headers
 from SageLibrary.application.services.placeholders import RESPONSE_PLACEHOLDER_PREFIX, find_placeholder_names
 from SageLibrary.application.services.probe import Probe
-from SageLibrary.application.services.request_template import REQUEST_SETTING_NAMES, RequestTemplate
+from SageLibrary.application.services.request_template import (
+    MIN_TYPO_SIMILARITY,
+    REQUEST_SETTING_NAMES,
+    RequestTemplate,
+)
 from SageLibrary.arguments.paths import locate_path
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 
 DEFAULT_REQUESTS_PER_SECOND, MAX_REQUESTS_PER_SECOND = 10.0, 200.0
 REQUESTS_FILE_COLUMNS = ("name", *REQUEST_SETTING_NAMES, "weight", "rate", "secret", "comment")
+_OTHER_COLUMN_NAMES = {"method": "ask", "url": "ask", "path": "ask", "query": "ask", "payload": "body"}
 
 
 class RequestMix:
@@ -32,7 +42,7 @@ class RequestMix:
         settings = {name: str(value) for name, value in arguments.items() if str(value)}
         shared_rate = check_rate(float(settings.get("rate", DEFAULT_REQUESTS_PER_SECOND)))
         directory = application_path if application_path.is_dir() else application_path.parent
-        defaults = {name: settings[name] for name in REQUEST_SETTING_NAMES if name in settings}
+        defaults = {name: _compose_names(name, settings[name]) for name in REQUEST_SETTING_NAMES if name in settings}
         if "requests" in settings:
             path = locate_path(settings["requests"], "requests file", directory)
             self.name, self.templates = path.name, _read_templates(path, defaults)
@@ -80,6 +90,10 @@ class RequestMix:
             for path in read_back_paths
         )
 
+    def list_texts(self) -> list[str]:
+        """Return the parts of all requests that may have placeholders."""
+        return [text for template in self._all_templates for text in template.list_texts()]
+
     def load_secrets(self) -> None:
         """Read the environment variables that the requests refer to. Raises ValueError if one is unset."""
         for template in self._all_templates:
@@ -120,17 +134,33 @@ def check_rate(rate: float) -> float:
     return rate
 
 
+def _compose_names(column: str, cell: str) -> str:
+    """Join letters with their accents in names and placeholders. All other text is sent as it is written."""
+    pattern = r".+" if column in {"name", "secret"} else r"\{\{[^{}]*\}\}"
+    return re.sub(pattern, lambda name: unicodedata.normalize("NFC", name[0]), cell)
+
+
+def _check_columns(path: Path, columns: Sequence[str]) -> None:
+    """Warn of extra columns. Raises ValueError for one that seems meant to describe or check a request."""
+    absent = [name for name in REQUESTS_FILE_COLUMNS if name not in columns and name != "comment"]
+    known = f"Columns are: {', '.join(REQUESTS_FILE_COLUMNS)}"
+    for column in (name for name in columns if name not in REQUESTS_FILE_COLUMNS):
+        similar = get_close_matches(column, absent, cutoff=MIN_TYPO_SIMILARITY) + [
+            name for name in absent if sorted(name) == sorted(column) or f"_{name}" in f"_{column}"
+        ]
+        if meant := _OTHER_COLUMN_NAMES.get(column) or next(iter(similar), "ask" if "ask" in absent else ""):
+            raise ValueError(f"{path}: unknown column '{column}'; did you mean '{meant}'? {known}")
+        logger.warn(f"{path}: the column '{column}' is ignored. {known}")
+
+
 def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemplate]:
     parse_headers(defaults.get("headers", ""))  # validate first, so that an error here is not blamed on a CSV row
     templates: list[RequestTemplate] = []
     rows = read_csv_rows(path)
+    columns = {name: name.lower().replace(" ", "_") for name in next(iter(rows.values()))}
+    _check_columns(path, list(columns.values()))
     for row_number, row in rows.items():
-        cells = {name.lower().replace(" ", "_"): cell for name, cell in row.items()}
-        if unknown_column := next((name for name in cells if name not in REQUESTS_FILE_COLUMNS), ""):
-            hint = format_suggestion(unknown_column, REQUESTS_FILE_COLUMNS, keep_separators=True)
-            raise ValueError(
-                f"{path}: unknown column '{unknown_column}'{hint} Columns are: {', '.join(REQUESTS_FILE_COLUMNS)}"
-            )
+        cells = {key: _compose_names(key, row[name]) for name, key in columns.items() if key in REQUESTS_FILE_COLUMNS}
         try:
             templates.append(
                 RequestTemplate(defaults, {name: cell for name, cell in cells.items() if cell}, path.parent, templates)

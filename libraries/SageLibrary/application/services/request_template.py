@@ -133,7 +133,7 @@ class RequestTemplate:
         The constructor does not read them, so that a dry run works without secrets. Raises ValueError if a variable is
         unset.
         """
-        self._secrets = load_env_secrets(*self._list_texts())
+        self._secrets = load_env_secrets(*self.list_texts())
 
     def count_users(self) -> int:
         """Return how many requests it takes to send each data row, and each simulated user's values, once."""
@@ -179,7 +179,7 @@ class RequestTemplate:
             describe_missing_field=lambda response: self.answers.describe_missing_field(response, sent_values),
         )
 
-    def _list_texts(self) -> list[str]:
+    def list_texts(self) -> list[str]:
         probe = self.unfilled_probe
         paths = [call.path for call in (probe.call, probe.read_back_call) if call]
         return [*paths, probe.body, *probe.headers.values(), probe.expected_text, probe.expected_text_after_upgrade]
@@ -190,7 +190,7 @@ class RequestTemplate:
         credential_names = find_credential_placeholders(self.unfilled_probe.headers)
         for template in (template for template in earlier_templates if template.name):
             prefix = f"{template.name}."
-            if names := [name for name in find_placeholder_names(*self._list_texts()) if name.startswith(prefix)]:
+            if names := [name for name in find_placeholder_names(*self.list_texts()) if name.startswith(prefix)]:
                 secret_fields = {name.removeprefix(prefix) for name in names if name in credential_names}
                 template.answers.used_fields |= {name.removeprefix(prefix) for name in names}
                 template.answers.secret_fields |= secret_fields
@@ -248,10 +248,11 @@ class RequestTemplate:
 
 
 def _parse_statuses(text: str) -> list[int]:
+    text = re.sub(r",(0+)\b", r".\1", text)  # a spreadsheet may export 200 as 200.0 or 200,0
     parts = re.split(r"\s*(?:[,;/\uff0c\u3001\u6216]|\bor\b|\s)\s*", text.strip())
-    if not all(re.fullmatch(r"[1-5]\d\d", part) for part in parts):
+    if not all(re.fullmatch(r"[1-5]\d\d(\.0+)?", part) for part in parts):
         raise ValueError(f"'{text}' is not an HTTP status; write a number such as 200, or several: 200 or 404")
-    return list(map(int, parts))
+    return [int(part[:3]) for part in parts]
 
 
 def _parse_amount(column: str, text: str) -> float:

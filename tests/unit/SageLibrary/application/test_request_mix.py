@@ -37,6 +37,20 @@ def test_the_formats_of_spreadsheets_are_read(tmp_path, text, encoding):
     assert read_csv_rows(tmp_path / "a.csv") == {2: {"item": "茶", "price": "1,5"}}
 
 
+@pytest.mark.parametrize("status", ["201.0", "201,00"])
+def test_an_extra_column_and_a_decimal_status_are_accepted(mix, status):
+    [probe] = mix(f"ask;status;Owner\n/;{status};Ann", requests="a.csv").iter_probes()
+    assert probe.is_fulfilled(Response(201, ""))
+
+
+def test_accents_are_composed_in_names_but_not_in_values(mix):
+    name = "cafe\u0301"
+    requests = mix(f"name,ask,body\n{name},/,{name}\n,/{{{{{name}.id}}}},", requests="a.csv")
+    requests.check_request_name("caf\u00e9")
+    assert requests.has_flows
+    assert requests.templates[0].next_probe().body == name
+
+
 def test_a_code_page_is_not_guessed(tmp_path):
     (tmp_path / "a.csv").write_bytes("item\n茶\n".encode("gbk"))
     with pytest.raises(ValueError, match="CSV UTF-8"):
@@ -99,6 +113,9 @@ def test_a_secret_is_sent_and_masked_even_where_a_response_is_cut(mix, monkeypat
     [
         ("ask\n/", {"requests": "a.csv", "headers": "Cookie: a"}, "^the value of the header"),
         ("ask,wieght\n/,1", {"requests": "a.csv"}, "did you mean 'weight'"),
+        ("ask,Expected answer\n/,1", {"requests": "a.csv"}, "did you mean 'expect"),
+        ("ask,method\n/,POST", {"requests": "a.csv"}, "did you mean 'ask'"),
+        ("", {"status": "200.5"}, "not an HTTP status"),
         ("ask,weight\n/,1\n/,0", {"requests": "a.csv"}, "row 3: the weight"),
         ("ask\n/,1", {"requests": "a.csv"}, "more cells than columns"),
         ("ask,ask\n/,/", {"requests": "a.csv"}, "two columns"),
