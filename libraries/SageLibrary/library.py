@@ -14,7 +14,8 @@ from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
 from SageLibrary.application.jobs.promise import ApplicationPromise, JobPromise
-from SageLibrary.arguments.checks import check_arguments
+from SageLibrary.arguments.checks import KeywordCall, check_arguments
+from SageLibrary.arguments.event import EventNode
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.metric import Comparison, Metric
@@ -55,7 +56,7 @@ from SageLibrary.keywords.work import WorkloadKeywords
 from SageLibrary.listeners.cleanup import CleanupListener
 from SageLibrary.listeners.deprecation_places import DeprecationLocationListener
 from SageLibrary.listeners.dry_run_declarations import DeclarationListener
-from SageLibrary.listeners.dry_run_places import ErrorLocationListener
+from SageLibrary.listeners.dry_run_steps import StepCheckListener
 from SageLibrary.listeners.evidence import EvidenceListener
 from SageLibrary.listeners.lab_reminder import LabRemovalReminder
 from SageLibrary.listeners.literal_equals import EscapeEqualsSignListener
@@ -92,6 +93,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
     ROBOT_LIBRARY_DOC_FORMAT = "ROBOT"
     ROBOT_LIBRARY_CONVERTERS = {  # noqa: RUF012 - Robot only reads this dict
         NodeName: NodeName.parse,
+        EventNode: EventNode.parse,
         Host: Host.parse,
         Target: Target.parse,
         timedelta: parse_timedelta,
@@ -115,6 +117,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         cache_converters()
         self.context = context = Context()
         self._declarations = DeclarationListener()
+        self._step_checks = StepCheckListener(context, self._declarations)
         recorder = RunRecorder(context.timeline)
         self.ROBOT_LIBRARY_LISTENER = [
             self._declarations,
@@ -124,7 +127,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
             EvidenceListener(context, recorder),
             PartialResultsListener(recorder),
             ProgressFileListener(context),
-            ErrorLocationListener(self._declarations.mark_incomplete),
+            self._step_checks,
             RestoreParamikoListener(),
             PauseListener(context),
             CleanupListener(context),
@@ -172,6 +175,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         """
         start_time, previous_result = time.monotonic(), self.context.last_result
         try:
+            self._step_checks.check_separators()
             check_arguments(self._keywords_by_normalised_name[normalise_name(name)], args, kwargs or {})
             if self.context.has_lab:
                 need_nodes(self.context.lab, [*self.context.expected_nodes, SPARE], [*args, *(kwargs or {}).values()])
@@ -192,6 +196,10 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         """Validate a keyword's arguments in a dry run, also against earlier steps. Raises ValueError."""
         method = self._keywords_by_normalised_name[normalise_name(name)]
         self._declarations.check_step(*check_arguments(method, args, kwargs))
+
+    def make_keyword_call(self, name: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> KeywordCall:
+        """Return a keyword's method with these arguments, without running it."""
+        return KeywordCall(self._keywords_by_normalised_name[normalise_name(name)], args, kwargs)
 
     def _reclassify_if_lab_failed(self, error: Exception, keyword_start_time: float) -> Exception:
         """Return an InfraError if the lab was removed or starved of CPU during a keyword. Otherwise, return ``error``.

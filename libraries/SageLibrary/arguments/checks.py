@@ -7,10 +7,15 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from SageLibrary.arguments.faults import Faults, group_options_by_fault
 from SageLibrary.arguments.target import Target
+
+if TYPE_CHECKING:
+    from robot import running
 
 MethodT = TypeVar("MethodT", bound=Callable[..., Any])
 ArgumentCheck = Callable[[Mapping[str, Any]], object]
@@ -18,6 +23,36 @@ ArgumentCheck = Callable[[Mapping[str, Any]], object]
 
 The function receives a mapping of argument names to values, which includes the defaults.
 """
+
+
+@dataclass(frozen=True)
+class KeywordCall:
+    """A call of a SageLibrary keyword, with its current English names, whichever names the suite uses."""
+
+    method: Callable[..., Any]
+    args: Sequence[Any]
+    kwargs: Mapping[str, Any]
+
+    @property
+    def name(self) -> str:
+        return self.method.__name__
+
+    @cached_property
+    def arguments(self) -> Mapping[str, Any]:
+        """All arguments by name, including the defaults."""
+        bound_arguments = inspect.signature(self.method).bind(*self.args, **self.kwargs)
+        bound_arguments.apply_defaults()
+        return bound_arguments.arguments
+
+
+def find_keyword_call(
+    keyword: running.LibraryKeyword, args: Sequence[Any] = (), kwargs: Mapping[str, Any] | None = None
+) -> KeywordCall | None:
+    """Return the call of a keyword of SageLibrary or its translations, or None for another library's keyword."""
+    if not hasattr(keyword.owner.code, "make_keyword_call"):
+        return None
+    call: KeywordCall = keyword.owner.instance.make_keyword_call(keyword.name, args, kwargs or {})
+    return call
 
 
 def with_argument_check(check: ArgumentCheck) -> Callable[[MethodT], MethodT]:
@@ -39,9 +74,8 @@ def check_arguments(
     """
     if not (check := getattr(method, "argument_check", None)):
         return {}, None
-    bound_arguments = inspect.signature(method).bind(*args, **kwargs)
-    bound_arguments.apply_defaults()
-    return bound_arguments.arguments, check(bound_arguments.arguments)
+    arguments = KeywordCall(method, args, kwargs).arguments
+    return arguments, check(arguments)
 
 
 def check_fault_arguments(arguments: Mapping[str, Any]) -> None:

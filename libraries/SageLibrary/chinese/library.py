@@ -14,6 +14,8 @@ from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
 from SageLibrary.application.jobs.promise import ApplicationPromise, JobPromise
+from SageLibrary.arguments.checks import KeywordCall
+from SageLibrary.arguments.event import EventNode
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.metric import Comparison, Metric
@@ -27,6 +29,7 @@ from SageLibrary.chinese.readers import (
     parse_application_promise,
     parse_comparison,
     parse_duration,
+    parse_event_node,
     parse_faults,
     parse_host,
     parse_job_promise,
@@ -52,6 +55,7 @@ class Chinese:
     ROBOT_LIBRARY_SCOPE = "GLOBAL"
     ROBOT_LIBRARY_CONVERTERS = {  # noqa: RUF012 - Robot reads it as it is
         NodeName: parse_node_name,
+        EventNode: parse_event_node,
         Host: parse_host,
         Target: parse_target,
         timedelta: parse_duration,
@@ -125,10 +129,19 @@ class Chinese:
 
     def check_keyword(self, name: str, args: Sequence[Any], named: Mapping[str, Any]) -> None:
         """Translate the keyword's name and arguments, and validate them with `SageLibrary.check_keyword`."""
-        english_name = next(
+        call = self.make_keyword_call(name, args, named)
+        library: Any = BuiltIn().get_library_instance("SageLibrary")  # only this instance sees tests begin and end
+        library.check_keyword(self._find_english_name(name), call.args, call.kwargs)
+
+    def make_keyword_call(self, name: str, args: Sequence[Any], named: Mapping[str, Any]) -> KeywordCall:
+        """Translate the keyword's name and arguments, without running it."""
+        arguments = self._translate_call_arguments(args, named)
+        return self._english_library.make_keyword_call(self._find_english_name(name), *arguments)
+
+    def _find_english_name(self, name: str) -> str:
+        return self._english_keywords.get(name) or next(
             english_name for chinese_name, english_name in self._english_keywords.items() if eq(chinese_name, name)
         )
-        self._english_library.check_keyword(english_name, *self._translate_call_arguments(args, named))
 
     def _translate_call_arguments(
         self, args: Sequence[Any], named: Mapping[str, Any]

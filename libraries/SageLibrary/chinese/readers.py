@@ -18,6 +18,7 @@ from SageLibrary.application.jobs.promise import (
     JobPromise,
 )
 from SageLibrary.arguments import times
+from SageLibrary.arguments.event import WORK_NODE, EventNode
 from SageLibrary.arguments.faults import PSEUDO_FAULT_NAMES, Faults
 from SageLibrary.arguments.metric import Comparison
 from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX, Moment
@@ -94,6 +95,11 @@ def parse_node_name(text: str) -> NodeName:
         return NodeName.parse(text)
     except ValueError:
         raise _make_unknown_value_error(text, "节点名", list_node_names()) from None
+
+
+def parse_event_node(text: str) -> EventNode:
+    """节点名；已声明作业的事件写 ``work`` 。"""
+    return EventNode(WORK_NODE if text.strip().lower() == WORK_NODE else parse_node_name(text))
 
 
 def parse_host(text: str) -> Host:

@@ -11,6 +11,7 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cluster.supervision.health import Health
+from SageLibrary.arguments.event import EventNode, check_event
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
@@ -142,15 +143,16 @@ class SupervisorKeywords(Component):
 
     @keyword(tags=[CHECK_TAG])
     def supervisor_should_log_event(
-        self, node: NodeName, event: str, text: str = "", within: timedelta = JOURNAL_EVENT_TIMEOUT
+        self, node: EventNode, event: str, text: str = "", within: timedelta = JOURNAL_EVENT_TIMEOUT
     ) -> None:
         """Waits until the supervisor has logged this event for the node. Fails after ``within``.
 
         Only events since `Start Counting Repairs` count. The event's error or reason must contain ``text``. Skips the
-        test if there is no supervisor.
+        test if there is no supervisor. The node of ``job failed`` and ``job given up`` is ``work``.
 
         | Supervisor Should Log Event | worker-1 | repair failed | host key | within=30 s |
         """
+        check_event(node, event)
         self.context.skip_unless_supervised()
 
         def read_event_details() -> list[str]:

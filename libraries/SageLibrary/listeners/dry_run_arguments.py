@@ -1,4 +1,4 @@
-"""Extra dry-run checks: missing files, invalid fault options and misspelt argument names."""
+"""Reads the arguments of a step, and finds repeated and misspelt argument names."""
 
 from __future__ import annotations
 
@@ -7,40 +7,25 @@ import re
 from functools import lru_cache
 from typing import Any
 
-from robot import result, running
-from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
-from robot.libraries.BuiltIn import BuiltIn
+from robot import running
 
 NAMED_ARGUMENT_PATTERN = re.compile(r"([\w -]+?)([=\uff1d])")
 TYPO_SIMILARITY_THRESHOLD = 0.75
 
 
-def check_step_arguments(step: running.Keyword, keyword: running.LibraryKeyword, step_result: result.Keyword) -> bool:
-    """Validate a keyword's arguments during a dry run, and mark the step as failed if they are invalid.
-
-    If the step has already failed, its message may be replaced with a clearer one. Only the keywords of SageLibrary and
-    its translations are checked. Return False if such a step is invalid or cannot be read.
-    """
-    check_keyword = getattr(keyword.owner.instance, "check_keyword", None) if keyword.owner else None
-    if check_keyword is None:
-        return True
-    problem = _describe_repeated_argument(step, keyword) or _describe_misspelt_argument(
-        step, keyword, has_step_failed=step_result.failed
+def describe_argument_names(step: running.Keyword, keyword: running.LibraryKeyword, *, has_step_failed: bool) -> str:
+    """Return an error message if an argument's name is repeated or misspelt, or an empty string otherwise."""
+    return _describe_repeated_argument(step, keyword) or _describe_misspelt_argument(
+        step, keyword, has_step_failed=has_step_failed
     )
-    if not problem and not step_result.failed:
-        try:
-            args, named_args = keyword.args.resolve(
-                step.args, step.named_args, BuiltIn()._variables, _get_argument_converters(keyword.owner)
-            )
-        except (DataError, ValueError):  # an argument uses a variable that is set only in a real run
-            return False
-        try:
-            check_keyword(keyword.name, args, dict(named_args))
-        except ValueError as error:
-            problem = str(error)
-    if problem:
-        step_result.status, step_result.message = "FAIL", problem
-    return not step_result.failed
+
+
+def resolve_arguments(
+    step: running.Keyword, keyword: running.LibraryKeyword, variables: object
+) -> tuple[list[Any], dict[str, Any]]:
+    """Return a step's converted arguments. Raises DataError for an unknown variable, and ValueError for a bad value."""
+    args, named = keyword.args.resolve(step.args, step.named_args, variables, _get_argument_converters(keyword.owner))
+    return list(args), dict(named)
 
 
 @lru_cache(maxsize=8)

@@ -17,14 +17,22 @@ from SageLibrary.arguments.vocabulary import format_suggestion
 from SageLibrary.dependencies.definition import Dependency
 from SageLibrary.work.writes import WRITE_PROMISE_PHRASES
 
+_DECLARING_KEYWORDS = {
+    "service_should_survive": ("serve_application",),
+    "job_should_survive": ("submit_job",),
+    "application_should_survive_random_faults": ("submit_job", "serve_application"),
+}
+"""Maps a keyword to those of which one must precede it."""
+
 
 @dataclass(frozen=True)
 class _Declarations:
-    """``is_complete`` is false after a step whose arguments are known only in a real run."""
+    """``knows_dependencies`` is false after starting one whose arguments are known only in a real run."""
 
     dependencies: frozenset[str] = frozenset()
     requests: RequestMix | None = None
-    is_complete: bool = True
+    keywords: frozenset[str] = frozenset()
+    knows_dependencies: bool = True
 
 
 class DeclarationListener:
@@ -48,9 +56,35 @@ class DeclarationListener:
     def end_test(self, _: running.TestCase, __: result.TestCase) -> None:
         self._scopes.pop()
 
-    def mark_incomplete(self) -> None:
-        """Stop checking until the current test or suite ends, because a step could not be read."""
-        self._scopes[-1] = replace(self._scopes[-1], is_complete=False)
+    @property
+    def requests(self) -> RequestMix | None:
+        """The requests of the current service, if they are known."""
+        return self._scopes[-1].requests
+
+    def record_keyword(self, name: str, *, is_read: bool) -> None:
+        """Record a call. If its arguments could not be read, stop checking against what this keyword declares."""
+        if name == "the_job_runs_quietly":  # its job outlives the test
+            self._scopes = [replace(scope, keywords=scope.keywords | {"submit_job"}) for scope in self._scopes]
+        scope = self._scopes[-1]
+        self._scopes[-1] = replace(
+            scope,
+            keywords=scope.keywords | {name},
+            knows_dependencies=scope.knows_dependencies and (is_read or name != "start_dependency"),
+            requests=None if name in {"serve_application", "submit_job"} and not is_read else scope.requests,
+        )
+
+    def allow_any_application(self) -> None:
+        """Record a step that a dry run cannot look into, and that may start a job or a service."""
+        scope = self._scopes[-1]
+        self._scopes[-1] = replace(scope, keywords=scope.keywords | {"serve_application", "submit_job"})
+
+    def require_application(self, name: str) -> None:
+        """Raise ValueError if this keyword needs a job or service that no earlier step starts."""
+        if (needed := _DECLARING_KEYWORDS.get(name)) and self._scopes[-1].keywords.isdisjoint(needed):
+            names = " or ".join(f"'{one.replace('_', ' ').title()}'" for one in needed)
+            raise ValueError(
+                f"there is no {name.partition('_')[0]}; use {names} first, in this test or the suite's setup"
+            )
 
     def check_step(self, arguments: Mapping[str, Any], declaration: object) -> None:
         """Record what a step declares, and check what it uses. Raises ValueError for something undeclared.
@@ -67,10 +101,8 @@ class DeclarationListener:
             case Job(sources=sources):
                 self._scopes[-1] = replace(scope, requests=None)
                 create_archive(sources.path, mounts=sources.mounts)
-        if not scope.is_complete:
-            return
         for name in Target(arguments.get("target", "")).dependencies:
-            if name not in scope.dependencies:
+            if scope.knows_dependencies and name not in scope.dependencies:
                 hint = format_suggestion(name, scope.dependencies)
                 raise ValueError(f"unknown dependency '{name}'{hint} Use 'Start Dependency' first")
         if not scope.requests:

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from pathlib import Path
 
 from robot import result, running
 from robot.libraries.BuiltIn import BuiltIn
 
-from SageLibrary.listeners import dry_run_arguments
 from SageLibrary.listeners.dry_run_characters import describe_suspicious_character
 from SageLibrary.listeners.keyword_suggestions import add_keyword_suggestions
 
@@ -31,8 +29,7 @@ class ErrorLocationListener:
 
     ROBOT_LISTENER_API_VERSION = 3
 
-    def __init__(self, on_unchecked_step: Callable[[], None]) -> None:
-        self._on_unchecked_step = on_unchecked_step
+    def __init__(self) -> None:
         self._setup_errors_per_suite: list[list[str]] = []
         self._errors: list[str] = []
 
@@ -46,13 +43,6 @@ class ErrorLocationListener:
 
     def start_test(self, _: running.TestCase, __: result.TestCase) -> None:
         self._errors = []
-
-    def end_library_keyword(
-        self, data: running.Keyword, keyword: running.LibraryKeyword, result: result.Keyword
-    ) -> None:
-        if BuiltIn().dry_run_active and not dry_run_arguments.check_step_arguments(data, keyword, result):
-            self._on_unchecked_step()
-        self.end_keyword(data, result)
 
     def end_keyword(self, data: running.Keyword, result: result.Keyword) -> None:
         """Record a failed keyword's error and location.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from typing import Any
 
 from robot import result, running
 
@@ -19,7 +20,13 @@ class EscapeEqualsSignListener:
     ROBOT_LISTENER_API_VERSION = 3
 
     def start_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
-        if keyword.args.var_named and keyword.owner and hasattr(keyword.owner.instance, "check_keyword"):
-            data.args = tuple(
-                PHRASE_WITH_EQUALS_PATTERN.sub(r"\1\\=", cell) if isinstance(cell, str) else cell for cell in data.args
-            )
+        data.args = escape_phrases(data, keyword)
+
+
+def escape_phrases(step: running.Keyword, keyword: running.LibraryKeyword) -> tuple[Any, ...]:
+    """Return the step's cells, escaped if the keyword is one of SageLibrary that takes options of any name."""
+    if not (keyword.args.var_named and keyword.owner and hasattr(keyword.owner.instance, "check_keyword")):
+        return tuple(step.args)
+    return tuple(
+        PHRASE_WITH_EQUALS_PATTERN.sub(r"\1\\=", cell) if isinstance(cell, str) else cell for cell in step.args
+    )

@@ -15,6 +15,7 @@ class MessagePrinter:
 
     def __init__(self) -> None:
         self.has_errors = False
+        self.warning_count = 0
         self._printed_messages: set[str] = set()
         self._suites_parsed_at = datetime.min
 
@@ -32,4 +33,5 @@ class MessagePrinter:
         )
         if message.level in {"ERROR", "WARN"} and is_not_yet_printed:
             self._printed_messages.add(message.message)
+            self.warning_count += message.level == "WARN"
             click.echo(f"[ {message.level} ] {message.message}", err=True)

@@ -89,8 +89,14 @@ RIGHT = [
     "伸缩集群    添加    new-worker:22",
     "注入故障    丢包    带标签的节点 zone=east    percent=30",
     "部署服务    shop/serve.yaml    请求=GET /price?item=3    字段=price    应含=42",
-    "服务应经受住    断电 + 冻结    有副本的节点 + worker-2    4 秒    p95不超过 500 毫秒    副本恢复不超过 1 分钟",
-    "作业应经受住    滚动重启    所有工作节点    0 秒    输出相同    用时不超过 2 分钟",
+    (
+        "部署服务    shop/serve.yaml\n    "
+        "服务应经受住    断电 + 冻结    有副本的节点 + worker-2    4 秒    p95不超过 500 毫秒    副本恢复不超过 1 分钟"
+    ),
+    (
+        "Submit Job    python sums.py    working_dir=sums\n    "
+        "作业应经受住    滚动重启    所有工作节点    0 秒    输出相同    用时不超过 2 分钟"
+    ),
     "指标应为    ray_tasks    至少 3    限时=30 秒",
 ]
 

@@ -10,8 +10,8 @@ ROW = "Service Should Survive    frozen    {}    1 s    {}"
 CASES = {
     "misspelt dependency": (["Start Dependency    redis", ROW.format("dependency reddis", "")], "did you mean 'redis'"),
     "dependency of another test": ([ROW.format("dependency redis", "")], "unknown dependency 'redis'"),
-    "dependency of the suite": ([ROW.format("dependency postgresql", "")], ""),
-    "dependency in a variable": (["Start Dependency    ${LATER}", ROW.format("dependency queue", "")], ""),
+    "dependency of the suite": ([SHOP, ROW.format("dependency postgresql", "")], ""),
+    "dependency in a variable": (["Start Dependency    ${LATER}", SHOP, ROW.format("dependency queue", "")], ""),
     "no read": ([SHOP, ROW.format("head", "lose no write")], "no read_back="),
     "a read": ([f"{SHOP}    ask=POST /{{{{unique}}}}    read_back=/", ROW.format("head", "lose no write")], ""),
     "misspelt unique": ([f"{SHOP}    body={{{{uniqe}}}}"], "did you mean 'unique'"),

@@ -36,13 +36,16 @@ def results(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Result]:
     """One dry run with a test for each keyword's example, by the keyword's name."""
     lines = ["Language: zh-CN", "*** Settings ***"]
     lines += [f"Resource    {path}" for path in (*list_resource_files(), CHINESE_RESOURCE)]
-    lines.append("*** Test Cases ***")
+    # Examples may build on an earlier step's application or result.
+    lines += ["Suite Setup    Run Keywords    Serve Application    shop/serve.yaml"]
+    lines += ["...    AND    Submit Job    python sums.py    working_dir=sums"]
+    lines += ["*** Variables ***", "${before}    1", "${之前}    1", "*** Test Cases ***"]
     for one in (*DOCUMENTED, *(Keyword(name, (), row, "") for name, row in WRONG.items())):
         lines += [one.name, *(f"    {'    '.join(cells)}" for cells in one.examples)]
     directory: Path = tmp_path_factory.mktemp("examples")
     (directory / "examples.robot").write_text("\n".join(lines) + "\n", encoding="utf-8")
     done = dry_run("examples.robot", "--log", "none", "--report", "none", cwd=directory)
-    assert "[ WARN ]" not in done.stderr
+    assert "[ WARN ]" not in done.stderr, done.stderr
     assert "[ ERROR ]" not in done.stderr
     return {test.name: test for test in ExecutionResult(str(directory / "out/output.xml")).suite.tests}
 

@@ -12,6 +12,7 @@ from sage_cli import json_option, wants_json
 from sage_test.running.cli.options import add_selection_options, variable_option
 
 if TYPE_CHECKING:
+    from sage_test.running.dry_run_messages import MessagePrinter
     from sage_test.running.durations import DurationsByTest
     from sage_test.running.plan import PlannedTest
 
@@ -25,9 +26,9 @@ WORKLOAD_HISTORY_FILE_SUFFIX = ".jsonl"
 def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
     """Check suites for mistakes without running them.
 
-    Finds misspelt keywords, arguments, faults, nodes and durations, and missing files. Needs no lab and writes no
-    results. Given a recorded workload history (results/work/*.jsonl) instead, checks it for broken promises. Exits with
-    1 on errors, and with 4 if a history is inconclusive.
+    Finds misspelt names, lost separators, invalid values and missing files, and warns where a step may be meant. Needs
+    no lab and writes no results. Given a recorded workload history (results/work/*.jsonl) instead, checks it for broken
+    promises. Exits with 1 on errors, and with 4 if a history is inconclusive.
 
     \b
     Examples:
@@ -42,16 +43,18 @@ def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
         if len(history_files) < len(suites):
             raise click.UsageError("suites and histories cannot be checked in one command")
         sys.exit(_check_workload_histories(history_files))
-    tests, has_robot_errors = _plan_tests_and_print_errors(suites, {}, **robot_options)
+    tests, printer = _plan_tests_and_print_errors(suites, {}, **robot_options)
     invalid_tests = [test for test in tests if test.problem]
     for problem in dict.fromkeys(line for test in invalid_tests for line in test.problem.splitlines()):
         click.echo(problem)
     if invalid_tests:
         summary = f"{len(invalid_tests)} of them cannot run"
+    elif printer.warning_count and not printer.has_errors:
+        summary = f"{printer.warning_count} warning{'s' * (printer.warning_count > 1)}"
     else:
-        summary = "but the files have errors" if has_robot_errors else "nothing is misspelt"
+        summary = "but the files have errors" if printer.has_errors else "nothing is misspelt"
     click.echo(f"{format_test_count(len(tests))}, {summary}")
-    sys.exit(1 if invalid_tests or has_robot_errors else 0)
+    sys.exit(1 if invalid_tests or printer.has_errors else 0)
 
 
 @click.command("plan")
@@ -78,17 +81,17 @@ def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...
     from sage_test.running.durations import find_recording_files, read_recorded_durations
     from sage_test.running.plan import format_plan_as_json, format_plan_as_text
 
-    tests, has_robot_errors = _plan_tests_and_print_errors(
+    tests, printer = _plan_tests_and_print_errors(
         suites, read_recorded_durations(find_recording_files(results)), **robot_options
     )
     click.echo(format_plan_as_json(tests) if wants_json() else format_plan_as_text(tests))
-    sys.exit(1 if has_robot_errors or any(test.problem for test in tests) else 0)
+    sys.exit(1 if printer.has_errors or any(test.problem for test in tests) else 0)
 
 
 def _plan_tests_and_print_errors(
     suites: tuple[str, ...], durations: DurationsByTest, **robot_options: tuple[str, ...]
-) -> tuple[list[PlannedTest], bool]:
-    """List the tests with a dry run, and print Robot's errors and warnings. Return (tests, has_errors)."""
+) -> tuple[list[PlannedTest], MessagePrinter]:
+    """List the tests with a dry run, and print Robot's errors and warnings. Return (tests, printer)."""
     from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 
     from sage_test.running.dry_run_messages import MessagePrinter
@@ -103,7 +106,7 @@ def _plan_tests_and_print_errors(
         tests = plan_tests(suites, durations, printer=printer, **robot_options)
     except DataError as error:
         raise click.UsageError(str(error)) from error
-    return tests, printer.has_errors
+    return tests, printer
 
 
 def _check_workload_histories(history_files: list[Path]) -> int:
