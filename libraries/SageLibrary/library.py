@@ -175,7 +175,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         """
         start_time, previous_result = time.monotonic(), self.context.last_result
         try:
-            self._step_checks.check_separators()
+            self._step_checks.check_running_step(args)
             check_arguments(self._keywords_by_normalised_name[normalise_name(name)], args, kwargs or {})
             if self.context.has_lab:
                 need_nodes(self.context.lab, [*self.context.expected_nodes, SPARE], [*args, *(kwargs or {}).values()])
