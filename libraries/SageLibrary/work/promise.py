@@ -6,7 +6,7 @@ import math
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Self
 
@@ -96,6 +96,8 @@ class Promise:
     max_replica_recovery_time: timedelta | None = None
     request_name: str = ""
     """The only request that the requirement is about, if any."""
+    warning: str = field(default="", compare=False)
+    """A likely mistake in the text, which is valid nevertheless."""
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -104,7 +106,9 @@ class Promise:
         if match := re.fullmatch(rf"(?:({REQUEST_NAME_PATTERN}):? )?{MAX_ANSWER_TIME_PHRASE} (.+)", phrase):
             limit, name = parse_timedelta(match[2]), match[1] or ""
             phrase = f"{name} {MAX_ANSWER_TIME_PHRASE} {limit.total_seconds():g} s".strip()
-            return cls(phrase, percent=100, max_latency=limit, request_name=name)
+            return cls(
+                phrase, percent=100, max_latency=limit, request_name=name, warning=_warn_of_bare_number(match[2])
+            )
         if match := re.fullmatch(rf"({REQUEST_NAME_PATTERN}): ?(\D.*)", phrase):
             promise, name = cls.parse(match[2]), match[1].strip()
             if not (promise.percent or promise.max_stall_duration is not None or promise.phrase == "lose nothing"):
@@ -122,7 +126,8 @@ class Promise:
             return cls(f"{MIN_ANSWERED_PERCENT_PHRASE} {float(match[1]):g} %", percent=float(match[1]))
         if (match := re.fullmatch(rf"p{PERCENT_PATTERN} at most (.+)", phrase)) and float(match[1]):
             percent, limit = float(match[1]), parse_timedelta(match[2])
-            return cls(f"p{percent:g} at most {limit.total_seconds():g} s", percent=percent, max_latency=limit)
+            phrase = f"p{percent:g} at most {limit.total_seconds():g} s"
+            return cls(phrase, percent=percent, max_latency=limit, warning=_warn_of_bare_number(match[2]))
         if match := re.fullmatch(rf"{REPLICA_RECOVERY_PHRASE} (.+)", phrase):
             limit = parse_timedelta(match[1])
             return cls(f"{REPLICA_RECOVERY_PHRASE} {limit.total_seconds():g} s", max_replica_recovery_time=limit)
@@ -149,14 +154,17 @@ class Promise:
 
     def find_violations(self, history: History, workload_stats: Sequence[WorkloadStatistics]) -> list[Violation]:
         """Return the violations of this requirement in a request history."""
+        subject = self.request_name and f"'{self.request_name}'"
         if self.max_latency is not None:
-            return list(_find_latency_violations(history, self.percent, scale_seconds(self.max_latency)))
+            return list(_find_latency_violations(history, self.percent, scale_seconds(self.max_latency), subject))
         if self.max_replica_recovery_time is not None:
             return list(_find_replica_recovery_violations(history, scale_seconds(self.max_replica_recovery_time)))
         if self.max_stall_duration is not None:
-            return list(_find_stall_violations(history, workload_stats, scale_seconds(self.max_stall_duration)))
+            return list(
+                _find_stall_violations(history, workload_stats, scale_seconds(self.max_stall_duration), subject)
+            )
         if self.percent:
-            return list(_find_success_rate_violations(history, workload_stats, self.percent))
+            return list(_find_success_rate_violations(history, workload_stats, self.percent, subject))
         return list(CHECK_BY_PROMISE_PHRASE[self.phrase.removeprefix(f"{self.request_name}: ")](history))
 
     def get_unverifiable_reason(self, history: History) -> str:
@@ -208,6 +216,12 @@ class Promise:
         return f"{answered_count} of {len(requests)} requests were answered"
 
 
+def _warn_of_bare_number(limit: str) -> str:
+    if not re.fullmatch(r"[\d.]+", limit):
+        return ""
+    return f"the latency limit '{limit}' has no unit, so it means seconds; write '{limit} ms' or '{limit} s'"
+
+
 def _list_compared_requests(history: History) -> list[Request]:
     return [
         request
@@ -222,7 +236,7 @@ def _list_compared_requests(history: History) -> list[Request]:
 
 
 def _find_success_rate_violations(
-    history: History, workload_stats: Sequence[WorkloadStatistics], min_percent: float
+    history: History, workload_stats: Sequence[WorkloadStatistics], min_percent: float, subject: str
 ) -> Iterator[Violation]:
     for stats in workload_stats:
         if stats.answered < stats.asked * min_percent / 100:
@@ -237,7 +251,7 @@ def _find_success_rate_violations(
             )
             cause, count = count_by_failure_cause.most_common(1)[0]
             yield Violation(
-                f"{stats.name} answered {stats.answered} of {stats.asked} requests, "
+                f"{subject or stats.name} answered {stats.answered} of {stats.asked} requests, "
                 f"should be {min_percent:g} % at least; {count} ended with: {cause}",
                 is_time_limit_violation=stats.answered + sum(request.has_timed_out for request in unanswered_requests)
                 >= stats.asked * min_percent / 100,
@@ -245,7 +259,7 @@ def _find_success_rate_violations(
 
 
 def _find_stall_violations(
-    history: History, workload_stats: Sequence[WorkloadStatistics], limit_seconds: float
+    history: History, workload_stats: Sequence[WorkloadStatistics], limit_seconds: float, subject: str
 ) -> Iterator[Violation]:
     for stats in workload_stats:
         if stats.stall > limit_seconds:
@@ -256,7 +270,7 @@ def _find_stall_violations(
                 request for request in requests_before_stall if request.sent_at == stats.stalled
             ] or requests_before_stall
             yield Violation(
-                f"{stats.name} stalled for {stats.stall:.1f} s, "
+                f"{subject or stats.name} stalled for {stats.stall:.1f} s, "
                 f"from {stats.stalled - history.reference_time:.1f} s on, "
                 f"should be {limit_seconds:g} s at most",
                 (max(stalled_requests, key=lambda request: request.ended_at),),
@@ -278,7 +292,9 @@ def _compute_latency_percentile(history: History, workload_name: str, percentile
     return latencies[math.ceil(len(latencies) * percentile / 100) - 1] if latencies else 0.0, len(latencies)
 
 
-def _find_latency_violations(history: History, percentile: float, limit_seconds: float) -> Iterator[Violation]:
+def _find_latency_violations(
+    history: History, percentile: float, limit_seconds: float, subject: str
+) -> Iterator[Violation]:
     for workload_name in history.start_times:
         percentile_latency, request_count = _compute_latency_percentile(history, workload_name, percentile)
         if percentile_latency > limit_seconds:
@@ -286,7 +302,7 @@ def _find_latency_violations(history: History, percentile: float, limit_seconds:
                 f"{percentile_latency:.3f} s" if math.isfinite(percentile_latency) else "a request without an answer"
             )
             message = (
-                f"p{percentile:g} of {request_count} requests to {workload_name} was {latency_text}, "
+                f"p{percentile:g} of {request_count} requests to {subject or workload_name} was {latency_text}, "
                 f"should be {limit_seconds:g} s at most"
             )
             yield Violation(message, is_time_limit_violation=math.isfinite(percentile_latency))

@@ -54,7 +54,12 @@ class JobPromise:
 class ApplicationPromise(str):
     """A requirement that a job or a service must meet under a fault."""
 
-    __slots__ = ()
+    warning: str
+
+    def __new__(cls, promise: str | JobPromise | Promise) -> Self:
+        phrase = super().__new__(cls, promise)
+        phrase.warning = promise.warning if isinstance(promise, Promise) else ""
+        return phrase
 
     @classmethod
     def parse(cls, text: str) -> Self:
