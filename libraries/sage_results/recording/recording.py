@@ -199,7 +199,7 @@ def _select_state_changes(
     latest_state_by_node: dict[str, str] = {}
     initial_state_by_node: dict[str, str] = {}
     for observation in sorted(observations, key=lambda entry: entry.at):
-        if is_progress_message(observation.state):
+        if is_progress_message(observation.state, observation.node):
             if start_time <= observation.at <= end_time:
                 latest_state_by_node[observation.node] = observation.state
                 changes.append(observation)

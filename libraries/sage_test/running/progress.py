@@ -21,6 +21,7 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 from robot.output import Message  # type: ignore[import-untyped]  # it has no type hints
 from robot.output.console import BaseConsole  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_results.recording.progress import CONTROLLER_LABEL
 from sage_results.recording.verdict import Outcome, determine_test_outcome
 from sage_results.report.colours import get_state_colour
 from sage_test.running.durations import (
@@ -241,7 +242,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             lines.append(Text(current_test_prefix + self._live_step_text, no_wrap=True, overflow="ellipsis"))
         node_state_parts: list[str | tuple[str, str]] = []
         for node, state in (self._timeline.get_latest_states() if self._timeline else {}).items():
-            if node != "controller":  # it is no node, and reports only the start of a step
+            if node != CONTROLLER_LABEL:
                 node_state_parts += [f"{node} ", (state, get_state_colour(state)), "  "]
         if node_state_parts:
             lines.append(Text.assemble(*node_state_parts, no_wrap=True, overflow="ellipsis"))
