@@ -7,11 +7,13 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from statistics import median
 
-from sage_results.recording.work import Latency, WorkloadStatistics
+from sage_results.recording.work import Latency, RequestInterval, WorkloadStatistics
+from SageLibrary.work.checks import find_wrong_answers
 from SageLibrary.work.history import History, Request, RequestOutcome
 
 RECOVERED_THROUGHPUT_FRACTION = 0.9
 """A workload counts as recovered once its throughput reaches this fraction of the throughput before the fault."""
+MIN_INTERVAL_SECONDS, MAX_INTERVALS = 0.2, 150
 
 
 def compute_workload_statistics(history: History, workload_name: str) -> WorkloadStatistics:
@@ -75,6 +77,27 @@ def compute_workload_statistics(history: History, workload_name: str) -> Workloa
             request.ended_at - request.sent_at for request in answered if request.ended_at >= warm_up_end
         ),
         Latency.from_seconds(baseline_latencies),
+        _group_by_interval(history, requests) if requests and workload_name in history.http_workload_names else (),
+    )
+
+
+def _group_by_interval(history: History, requests: Sequence[Request]) -> tuple[RequestInterval, ...]:
+    """Summarise requests by the time at which they were sent. Intervals without a request are left out."""
+    start_time = min(request.sent_at for request in requests)
+    seconds = max(MIN_INTERVAL_SECONDS, (max(request.sent_at for request in requests) - start_time) / MAX_INTERVALS)
+    wrong_ids = {request.id for violation in find_wrong_answers(history) for request in violation.requests}
+    groups: dict[int, list[Request]] = defaultdict(list)
+    for request in requests:
+        groups[int((request.sent_at - start_time) / seconds)].append(request)
+    return tuple(
+        RequestInterval(
+            start_time + index * seconds,
+            start_time + (index + 1) * seconds,
+            len(group),
+            sum(one.outcome is not RequestOutcome.ANSWERED or one.id in wrong_ids for one in group),
+            max((one.ended_at - one.sent_at for one in group if one.outcome is RequestOutcome.ANSWERED), default=None),
+        )
+        for index, group in groups.items()
     )
 
 

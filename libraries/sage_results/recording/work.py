@@ -8,6 +8,25 @@ from dataclasses import asdict, dataclass
 from typing import Self
 
 
+def format_latency(seconds: float) -> str:
+    """Format a duration as "12 ms" or "4.7 s"."""
+    return f"{seconds * 1000:.0f} ms" if seconds < 1 else f"{seconds:.1f} s"
+
+
+@dataclass(frozen=True)
+class RequestInterval:
+    """The requests that were sent between two monotonic times.
+
+    ``errors`` counts those with no answer or a wrong one. ``slowest`` is the longest latency of an answer, if any.
+    """
+
+    begin: float
+    end: float
+    sent: int
+    errors: int
+    slowest: float | None
+
+
 @dataclass(frozen=True)
 class Latency:
     """The median, the 99th percentile and the maximum of the seconds that answered requests took."""
@@ -25,10 +44,7 @@ class Latency:
         return cls(*(ordered[math.ceil(len(ordered) * percent / 100) - 1] for percent in (50, 99, 100)))
 
     def __str__(self) -> str:
-        return ", ".join(
-            f"{name} {seconds * 1000:.0f} ms" if seconds < 1 else f"{name} {seconds:.1f} s"
-            for name, seconds in asdict(self).items()
-        )
+        return ", ".join(f"{name} {format_latency(seconds)}" for name, seconds in asdict(self).items())
 
 
 @dataclass(frozen=True)
@@ -47,6 +63,7 @@ class WorkloadStatistics:
     - ``met``: descriptions of the faults that occurred while the workload ran.
     - ``latency``: that of the answers after the warm-up. ``baseline_latency`` is that of a service's run without
       faults, or else of the requests that ended before the first fault.
+    - ``intervals``: a service's latency and errors over time.
     """
 
     name: str
@@ -67,3 +84,4 @@ class WorkloadStatistics:
     met: tuple[str, ...] = ()
     latency: Latency | None = None
     baseline_latency: Latency | None = None
+    intervals: tuple[RequestInterval, ...] = ()

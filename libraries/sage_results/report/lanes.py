@@ -6,8 +6,9 @@ the lane's width. The template ``timeline.html.j2`` draws the chart.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from sage_results.recording.figures import FaultTimings, measure_fault_timings
 from sage_results.recording.progress import FINAL_PROGRESS_PATTERN, is_progress_message
@@ -16,6 +17,7 @@ from sage_results.recording.work import WorkloadStatistics
 from sage_results.report import wording
 from sage_results.report.colours import classify_node_state
 from sage_results.report.frame import render_template
+from sage_results.report.latency_chart import LatencyChart, build_latency_chart
 
 TICK_INTERVALS_SECONDS = (0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 3600)
 MAX_TICKS = 6
@@ -28,14 +30,16 @@ class TimeAxis:
 
     start_time: float
     end_time: float
+    offset: float = 0.0
+    """The seconds from the start of the test to ``start_time``."""
 
     def get_position_percent(self, timestamp: float) -> float:
         """Return the position of a time on the axis, clamped to the visible range."""
         return 100 * min(max((timestamp - self.start_time) / max(self.end_time - self.start_time, 0.001), 0.0), 1.0)
 
     def format_elapsed_time(self, timestamp: float) -> str:
-        """Format a monotonic time as the number of seconds since the start of the axis."""
-        return wording.format_elapsed_seconds(timestamp, self.start_time)
+        """Format a monotonic time as the number of seconds since the start of the test."""
+        return wording.format_elapsed_seconds(timestamp, self.start_time - self.offset)
 
     @property
     def ticks(self) -> list[tuple[float, str]]:
@@ -45,9 +49,10 @@ class TimeAxis:
             (tick_interval for tick_interval in TICK_INTERVALS_SECONDS if span_seconds / tick_interval <= MAX_TICKS),
             span_seconds / MAX_TICKS,
         )
-        tick_times = [tick_index * tick_interval for tick_index in range(int(span_seconds / tick_interval + 1e-9) + 1)]
+        first, last = math.ceil(self.offset / tick_interval), int((self.offset + span_seconds) / tick_interval + 1e-9)
+        tick_times = [tick_index * tick_interval for tick_index in range(first, last + 1)]
         return [
-            (self.get_position_percent(self.start_time + tick_seconds), f"{tick_seconds:g} s")
+            (self.get_position_percent(self.start_time - self.offset + tick_seconds), f"{tick_seconds:g} s")
             for tick_seconds in tick_times
         ]
 
@@ -108,6 +113,8 @@ class TimelineLayout:
     states: dict[str, str]
     faults: Sequence[FaultTimings]
     throughput_charts: list[ThroughputChart]
+    latency_chart: LatencyChart | None = None
+    fault_bands: Sequence[TimeSpanBar] = ()
 
     @property
     def marker_kinds(self) -> list[str]:
@@ -118,6 +125,34 @@ def render_timeline(recording: Recording, title: str = "States of the nodes over
     """Render a timeline chart as HTML and CSS for Robot's log. Return an empty string if there is nothing to draw."""
     layout = compute_timeline_layout(recording, title)
     return render_template("timeline_in_log", timeline=layout) if layout else ""
+
+
+def compute_period_layout(
+    recording: Recording, title: str, fault_timings: Sequence[FaultTimings], begin: float, end: float
+) -> TimelineLayout | None:
+    """Lay out only the period between two monotonic times, with a service's latency and errors above the nodes."""
+    axis = TimeAxis(begin, end, begin - recording.begin)
+    timings = [one for one in fault_timings if one.fault.injected <= end and (one.fault.healed or end) >= begin]
+    workloads = [one for one in recording.work if one.begin < end and one.end > begin]
+
+    def keep_visible(bars: list[TimeSpanBar]) -> list[TimeSpanBar]:
+        return [bar for bar in bars if bar.width]
+
+    lanes = [
+        replace(lane, states=keep_visible(lane.states), steps=keep_visible(lane.steps))
+        for lane in (_build_lane(node, recording, timings, axis) for node in recording.nodes)
+        if lane.faults or not _is_node_absent(lane)
+    ]
+    if not lanes and not workloads:
+        return None
+    bands = [
+        replace(_build_fault_bar(one, axis), label=f"{one.fault.kind} on {', '.join(one.fault.targets)}")
+        for one in timings
+    ]
+    states = {bar.label: bar.kind for lane in lanes for bar in lane.states}
+    throughput = [replace(chart, name="answers/s") for chart in _build_throughput_charts(workloads, axis)]
+    latency = build_latency_chart(workloads, axis.get_position_percent, axis.format_elapsed_time)
+    return TimelineLayout(title, axis, [], lanes, [], states, timings, throughput, latency, bands)
 
 
 def compute_timeline_layout(
@@ -199,7 +234,7 @@ def _build_step_bars(node: str, recording: Recording, axis: TimeAxis) -> list[Ti
     for step_observation, next_observation_time in zip(
         node_observations, [*(observation.at for observation in node_observations), recording.end][1:], strict=True
     ):
-        if not is_progress_message(step_observation.state):
+        if not is_progress_message(step_observation.state, node):
             continue
         end_time = _find_operation_end_time(step_observation.at, recording)
         if end_time is None:
@@ -287,7 +322,7 @@ def _merge_node_observations(node: str, recording: Recording) -> list[tuple[Obse
     labelled_observations = [
         (observation, wording.format_state(observation.state))
         for observation in recording.observations
-        if not is_progress_message(observation.state)
+        if not is_progress_message(observation.state, node)
     ]
     for observer, observations in (("the supervisor", recording.supervisor_view), ("Ray", recording.ray)):
         labelled_observations += [
@@ -346,5 +381,7 @@ def _build_event_markers(timings: FaultTimings, node: str, axis: TimeAxis) -> li
             f"fault {timings.number} {kind} after {wording.format_seconds(delay_seconds)}",
         )
         for kind, delay_seconds in kind_delay_pairs
-        if delay_seconds is not None and injection_time + delay_seconds >= axis.start_time
+        if delay_seconds is not None
+        and injection_time + delay_seconds >= axis.start_time
+        and not (axis.offset and injection_time + delay_seconds > axis.end_time)
     ]
