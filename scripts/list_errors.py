@@ -218,6 +218,8 @@ def _expression_to_message_text(node: ast.expr, constants: dict[str, str]) -> st
             _expression_to_message_text(part.value if isinstance(part, ast.FormattedValue) else part, constants)
             for part in node.values
         )
+    if isinstance(node, ast.Call) and ast.unparse(node.func) == "prefix_message":
+        return "".join(_expression_to_message_text(argument, constants) for argument in node.args)
     if isinstance(node, ast.BinOp) and isinstance(node.op, ast.Add):
         return _expression_to_message_text(node.left, constants) + _expression_to_message_text(node.right, constants)
     return RUNTIME_VALUE_PLACEHOLDER

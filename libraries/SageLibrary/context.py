@@ -28,6 +28,7 @@ from SageLibrary.observers.log_search import LogOffsets
 from SageLibrary.observers.process_table import RayStateByNode, snapshot_nodes
 from SageLibrary.observers.ray_watch import RayNodeMonitor, query_lab_nodes_from_dashboard
 from SageLibrary.observers.residue_check import ResidueCheck
+from SageLibrary.observers.row_recorder import RowRecorder
 from SageLibrary.observers.timeline import Timeline
 from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED, randomize_config
 from SageLibrary.stress.search_space import SupportsFaultSearch
@@ -40,6 +41,7 @@ class Context:
 
     def __init__(self) -> None:
         self.timeline = Timeline()
+        self.rows = RowRecorder(self.timeline)
         self.last_result: OperationResult | None = None
         self.last_status: ClusterStatus | None = None
         self.failures: list[str] = []

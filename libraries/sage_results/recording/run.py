@@ -17,6 +17,7 @@ from sage_results.recording.metadata import LAB_METADATA_KEY
 from sage_results.recording.migration import convert_legacy_test
 from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.recording import RayObservation, Recording
+from sage_results.recording.row_result import RowResult
 from sage_results.recording.verdict import Outcome
 
 RECORDINGS_FILE_NAME = "recordings.json"
@@ -58,6 +59,7 @@ class RecordedTest:
     """The reasons why steps of the test could not make their checks."""
     lab_environment: dict[str, str] = field(default_factory=dict)
     """The environment variables that select the kind of lab that the test ran on."""
+    rows: tuple[RowResult, ...] = ()
 
     @classmethod
     def from_recording(
