@@ -182,13 +182,14 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
             return super().run_keyword(name, args, kwargs)
         except Exception as error:
             self.context.timeline.mark_failed_since(start_time)
-            classified_error = _localize_error_message(
-                self._reclassify_if_lab_failed(classify_error(error), start_time)
-            )
+            classified_error = self._reclassify_if_lab_failed(classify_error(error), start_time)
+            self.context.rows.end_keyword(start_time, classified_error)
+            classified_error = _localize_error_message(classified_error)
             if classified_error is error:
                 raise
             raise classified_error from error
         finally:
+            self.context.rows.end_keyword(start_time)
             if self.context.last_result is not previous_result:
                 self._operation_start_time = start_time
 

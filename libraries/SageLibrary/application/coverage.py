@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 
-from sage_results.recording.findings import HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, append_advice
+from sage_results.recording.findings import append_advice
+from sage_results.recording.row_messages import HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.components import DEPLOYMENT_KIND, TASK_KIND, Component, format_short_list
 
@@ -116,11 +117,11 @@ class FaultCoverage:
         return target
 
     @contextmanager
-    def track_scenario(self) -> Iterator[None]:
+    def track_scenario(self, report: Callable[[list[str], list[str]], None] = lambda *_: None) -> Iterator[None]:
         """Return a context manager that tracks which components are hit during one fault scenario.
 
         If the scenario fails, a coverage summary is appended to the error message. Raises InconclusiveError if a
-        required component was never hit.
+        required component was never hit. In any case, ``report`` gets the result of `list_hit_and_missed`.
         """
         self._earlier_hit_counts.update(self.hit_components)
         self.hit_components, self.attempt_counts = set(), Counter()
@@ -143,23 +144,23 @@ class FaultCoverage:
                 )
         except AssertionError as error:
             raise type(error)(f"{error}{self.summary}") from error
+        finally:
+            report(*self.list_hit_and_missed())
 
     @property
     def summary(self) -> str:
         """A report of which components were and were not hit by a fault, to be appended to the test message."""
-        reported_components = {
-            component
-            for component in self._peak_instance_counts
+        groups = zip((HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX), self.list_hit_and_missed(), strict=True)
+        return "".join(f"\n{label}{format_short_list(names)}" for label, names in groups if names)
+
+    def list_hit_and_missed(self) -> tuple[list[str], list[str]]:
+        """Return the names of the components that were hit, and of the others with the reason."""
+        missed = (
+            f"{component}{self._format_miss_reason(component)}"
+            for component in self._peak_instance_counts.keys() - self.hit_components
             if component.kind != TASK_KIND or component in self._long_lived_components
-        }
-        text_by_label = {
-            HIT_COMPONENTS_PREFIX: format_short_list(self.hit_components),
-            MISSED_COMPONENTS_PREFIX: format_short_list(
-                f"{component}{self._format_miss_reason(component)}"
-                for component in reported_components - self.hit_components
-            ),
-        }
-        return "".join(f"\n{label}{text}" for label, text in text_by_label.items() if text)
+        )
+        return sorted(map(str, self.hit_components)), sorted(missed)
 
     def _format_miss_reason(self, component: Component) -> str:
         if component not in self.run_seconds_by_component:

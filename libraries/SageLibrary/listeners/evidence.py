@@ -19,6 +19,7 @@ from sage_cluster import SageError
 from sage_lab import Lab
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS, SETUP_FAILURE_PREFIX
 from sage_results.recording.metadata import LAB_METADATA_KEY, read_not_checked
+from sage_results.recording.row_result import read_rows
 from sage_results.recording.rows import format_row_label
 from sage_results.recording.run import EVIDENCE_PATH_PREFIX, RecordedTest
 from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN
@@ -143,6 +144,7 @@ class EvidenceListener:
             line=test.lineno or 0,
             step=failed_step,
             tags=tuple(test.tags),
+            rows=read_rows(test),
             not_checked=read_not_checked(test),
             lab_environment=self._context.lab_environment,
             log="" if log_file_name == "NONE" else f"{log_file_name}#{test.id}",

@@ -11,6 +11,7 @@ from typing_extensions import Unpack
 
 from sage_results.recording.about import collect_run_metadata
 from sage_results.recording.metadata import LAB_METADATA_KEY
+from sage_results.recording.row_result import RowResult
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import determine_test_outcome
 from sage_results.report.page import save_run_and_write_report
@@ -28,6 +29,7 @@ class OptionalTestFields(TypedDict, total=False):
     log: str
     not_checked: tuple[str, ...]
     lab_environment: dict[str, str]
+    rows: tuple[RowResult, ...]
 
 
 class RunRecorder:

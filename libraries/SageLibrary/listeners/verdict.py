@@ -16,6 +16,8 @@ from robot.utils import ErrorDetails
 
 from sage_lab import Lab, LabError
 from sage_lab.faults import Origin
+from sage_results.recording.findings import SETUP_FAILURE_PREFIX
+from sage_results.recording.row_result import RowResult, write_rows
 from sage_results.recording.rows import add_row_labels, format_row_label
 from sage_results.recording.verdict import DeadlineError, InconclusiveError, InfraError, Outcome, determine_test_outcome
 from SageLibrary.blame import reclassify_if_lab_failed
@@ -53,6 +55,12 @@ class VerdictListener:
         self._began_with_lab = False
         self._test_start_time = 0.0
         self._cleanup_count = 0
+        self._setup_rows: list[RowResult] = []
+
+    def start_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
+        """Forget the rows of the previous suite's setup and teardown."""
+        self._context.rows.pop_finished()
+        self._setup_rows = []
 
     def start_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
         """Take a snapshot of the nodes before a cluster operation, unless the previous snapshot is still valid."""
@@ -72,6 +80,7 @@ class VerdictListener:
     def start_test(self, data: running.TestCase, _: result.TestCase) -> None:
         """Record the state of the nodes before the test."""
         self._context.last_result = None  # an earlier test's result proves nothing in this test
+        self._setup_rows += self._context.rows.pop_finished()
         self._began_with_lab = self._context.has_lab
         if self._began_with_lab:
             self._residue_check.take_initial_snapshot(self._context.lab, data.parent.full_name)
@@ -87,6 +96,8 @@ class VerdictListener:
         """
         if BuiltIn().dry_run_active:
             return
+        rows = self._context.rows.pop_finished()
+        write_rows(result, self._setup_rows[-1:] if result.message.startswith(SETUP_FAILURE_PREFIX) else rows)
         if data.template:
             _label_failed_rows(data, result)
         if self._began_with_lab and self._context.has_lab:

@@ -5,21 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from sage_results.recording.advice import AdvisedMessage
 from sage_results.recording.findings import PromiseState, append_advice
+from sage_results.recording.row_result import PromiseRecord
 from sage_results.recording.verdict import DeadlineError, InconclusiveError, WrongResultError
 
 
 @dataclass(frozen=True)
-class PromiseResult:
+class PromiseResult(PromiseRecord):
     """The result of checking one promise.
 
     ``summary`` is one line: what was counted, or what was missing. ``evidence`` shows examples of a broken promise.
     ``is_only_late`` is true if the promise was broken only by a missed time limit.
     """
 
-    promise: str
-    state: PromiseState
-    summary: str
     evidence: str = ""
     advice: tuple[str, ...] = ()
     is_only_late: bool = False
@@ -29,12 +28,13 @@ def select_results(results: Sequence[PromiseResult], state: PromiseState) -> lis
     return [result for result in results if result.state is state]
 
 
-def format_promise_lines(results: Sequence[PromiseResult]) -> str:
+def format_promise_lines(results: Sequence[PromiseRecord]) -> str:
     """Return a line for each promise, to append to a message. Broken promises come first."""
     return "".join(
         f"\n{state}: {result.promise}: {result.summary}"
         for state in PromiseState
-        for result in select_results(results, state)
+        for result in results
+        if result.state is state
     )
 
 
@@ -54,11 +54,12 @@ def raise_unless_held(results: Sequence[PromiseResult], *advice: str, details: s
     InconclusiveError for a promise that was not shown. ``details`` and ``advice`` follow the evidence of a failure, and
     ``figures`` ends the message.
     """
+    appendix = format_promise_lines(results) + figures
     if broken := select_results(results, PromiseState.BROKEN):
         all_advice = [*(hint for result in broken for hint in result.advice), *advice]
         message = append_advice(describe_broken_promises(results) + details, *all_advice)
         error_type = DeadlineError if all(result.is_only_late for result in broken) else WrongResultError
-        raise error_type(message + format_promise_lines(results) + figures)
+        raise error_type(AdvisedMessage(message, appendix=appendix))
     if not_shown := select_results(results, PromiseState.NOT_SHOWN):
         message = append_advice(not_shown[0].summary, *(hint for result in not_shown for hint in result.advice))
-        raise InconclusiveError(message + format_promise_lines(results) + figures)
+        raise InconclusiveError(AdvisedMessage(message, appendix=appendix))

@@ -6,7 +6,9 @@ Usage: ``python -m sage_results.report output.xml``
 from __future__ import annotations
 
 import os
+import re
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -18,7 +20,8 @@ from sage_results.recording.text import to_single_line
 @click.argument("output", type=click.Path(path_type=Path, exists=True, dir_okay=False))
 @click.option("--markdown", type=click.Path(path_type=Path), help="Write a Markdown summary for CI to this file.")
 @click.option("--json", "json_file", type=click.Path(path_type=Path), help="Write a JSON summary to this file.")
-def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
+@click.option("--details", is_flag=True, help="Also print every promise and figure of jobs and services.")
+def main(output: Path, markdown: Path | None, json_file: Path | None, details: bool = False) -> None:
     """Print the verdict of a finished run.
 
     OUTPUT is the run's output.xml. If the run was killed, its finished tests are read from output.xml.partial.
@@ -26,7 +29,9 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     Exit status: 0 passed, 1 failed, 2 usage error, 3 infra (the lab broke), 4 inconclusive (a fault did not take
     effect, or no test ran), 5 flaky (all tests passed, some only on a rerun).
     """
+    from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, build_findings
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, UNSUCCESSFUL_OUTCOMES, compute_overall_verdict
+    from sage_results.report.console import format_findings
     from sage_results.report.partial import find_readable_output
     from sage_results.report.summary import (
         FinishedTest,
@@ -55,6 +60,16 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
             )
     for line in list_not_checked(tests):
         _print_test_outcome("not checked", line)
+    if details:
+        is_trial = APPLICATION_NAME_METADATA_KEY in result.suite.metadata
+        findings = build_findings(
+            (test.short_name, rows[0].outcome if len(test.rows) > 1 else test.outcome, test.message, rows)
+            for test in tests
+            if test.rows or is_trial
+            for rows in [[row] for row in test.rows] or [[]]
+        )
+        for line in format_findings([replace(one, names_options=is_trial) for one in findings], has_details=True):
+            click.echo(re.sub(r"(?m)^(\s*):(?=:)", r"\1: ", line).replace("##[", "## ["))  # no command for GitHub
     if os.environ.get("GITHUB_ACTIONS") == "true":
         click.echo("\n".join(format_github_annotations(tests)))
     if markdown:

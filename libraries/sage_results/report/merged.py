@@ -123,4 +123,4 @@ def _build_placeholder_test(test: FinishedTest, suite: str) -> RecordedTest:
     A test has no events if it used no SageLibrary keyword, or if its process was killed.
     """
     name = test.name.removeprefix(f"{suite}.")
-    return RecordedTest.from_recording(name, suite, test.outcome, test.message, Recording(0, test.seconds))
+    return RecordedTest(name, suite, test.outcome, test.message, Recording(0, test.seconds), [], rows=test.rows)

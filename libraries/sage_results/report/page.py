@@ -15,8 +15,10 @@ from sage_results.recording.findings import (
     CAVEAT_METADATA_KEYS,
     SETUP_FAILURE_TITLE,
     build_findings,
+    group_advice,
 )
 from sage_results.recording.metadata import describe_not_checked
+from sage_results.recording.rows import TEARDOWN_FAILURE_HEADING, split_failures
 from sage_results.recording.run import RECORDINGS_FILE_NAME as RECORDINGS
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import (
@@ -28,8 +30,9 @@ from sage_results.recording.verdict import (
 )
 from sage_results.report import green, trend, wording
 from sage_results.report.failures import build_rerun_command, find_first_error_per_node, get_evidence_path
-from sage_results.report.frame import render_template
+from sage_results.report.frame import OUTCOME_DISPLAY_ORDER, render_template
 from sage_results.report.lanes import TimelineLayout, compute_timeline_layout
+from sage_results.report.panels import RowPanel, build_panels
 
 REPORT_FILE_NAME = "run.html"
 PARENT_SUITE_FAILURE_PREFIX = "Parent suite "
@@ -49,9 +52,17 @@ class AttemptReport:
     reason: str
     errors: dict[str, str]
     evidence: str
+    panels: list[RowPanel]
+
+    @property
+    def has_other_failures(self) -> bool:
+        """Whether the test's message reports failures that no panel shows."""
+        return TEARDOWN_FAILURE_HEADING in self.reason or len(split_failures(self.reason)) > len(self.panels)
 
     @classmethod
-    def from_recorded_test(cls, test: RecordedTest, results_directory: Path) -> AttemptReport:
+    def from_recorded_test(
+        cls, test: RecordedTest, results_directory: Path, *, is_trial: bool = False
+    ) -> AttemptReport:
         evidence_path = str(Path(test.home) / get_evidence_path(test.full_name))
         has_evidence = (results_directory / evidence_path).is_dir()
         timeline = compute_timeline_layout(test.recording, f"States of the nodes in {test.name}", test.figures)
@@ -61,6 +72,7 @@ class AttemptReport:
             test.message_without_evidence_path,
             find_first_error_per_node(results_directory / evidence_path),
             evidence_path if has_evidence else "",
+            build_panels(test, is_trial=is_trial),
         )
 
 
@@ -118,11 +130,15 @@ def render_report(
     ``past_runs`` holds the summaries from the history file, ending with this run. ``results_directory`` is the report's
     directory.
     """
+    application_name = run.about.get(APPLICATION_NAME_METADATA_KEY, "")
     entries = [
         ReportEntry(
             number,
             test,
-            [AttemptReport.from_recorded_test(attempt, results_directory) for attempt in test.attempts or (test,)],
+            [
+                AttemptReport.from_recorded_test(attempt, results_directory, is_trial=bool(application_name))
+                for attempt in test.attempts or (test,)
+            ],
             build_rerun_command(test),
         )
         for number, test in enumerate(run.tests)
@@ -130,9 +146,10 @@ def render_report(
     timings_and_entry_pairs = [(timings, entry) for entry in entries for timings in entry.test.figures]
     executed_entries = [entry for entry in entries if entry.test.outcome is not Outcome.SKIPPED]
     skipped_entries = [entry for entry in entries if entry.test.outcome is Outcome.SKIPPED]
-    application_name = run.about.get(APPLICATION_NAME_METADATA_KEY, "")
-    findings = build_findings((test.name, test.outcome, test.message) for test in run.tests) if application_name else []
-    failed_without_faults = bool(findings) and findings[0].name == SETUP_FAILURE_TITLE
+    findings = build_findings(
+        (test.name, test.outcome, test.message, test.rows) for test in run.tests if application_name
+    )
+    failed_without_faults = len(findings) == 1 and findings[0].name == SETUP_FAILURE_TITLE
     return render_template(
         "run",
         run=run,
@@ -140,7 +157,8 @@ def render_report(
         meaning=explain_verdict(verdict, [test.message for test in run.tests if test.outcome is Outcome.FAILED]),
         headline="no fault was injected" if failed_without_faults else format_headline(run, last_passing_run),
         application=application_name,
-        findings=findings,
+        findings=sorted(findings, key=lambda finding: OUTCOME_DISPLAY_ORDER.index(finding.outcome)),
+        other_advice=group_advice(finding for finding in findings if finding.outcome is Outcome.PASSED),
         caveats={key: run.about[key].splitlines() for key in CAVEAT_METADATA_KEYS if key in run.about},
         not_checked=describe_not_checked((test.name, test.not_checked) for test in run.tests),
         never_started=failed_without_faults,

@@ -7,7 +7,7 @@ import os
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +18,7 @@ from robot.result import Result, TestCase  # type: ignore[import-untyped]  # it 
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY
 from sage_results.recording.metadata import LAB_METADATA_KEY, describe_not_checked, read_not_checked
+from sage_results.recording.row_result import RowResult, read_rows
 from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
 from sage_results.recording.text import to_plain_text_lines
 from sage_results.recording.verdict import (
@@ -55,6 +56,7 @@ class FinishedTest:
     """The description of the lab, or an empty string if none was recorded."""
     not_checked: tuple[str, ...] = ()
     """The reasons why steps of the test could not make their checks."""
+    rows: tuple[RowResult, ...] = ()
 
     @classmethod
     def from_robot_test(cls, test: TestCase) -> FinishedTest:
@@ -70,6 +72,7 @@ class FinishedTest:
             test.parent.full_name if test.parent else "",
             test.metadata.get(LAB_METADATA_KEY, ""),
             read_not_checked(test),
+            read_rows(test),
         )
 
     @property
@@ -146,6 +149,7 @@ def format_results_as_json(tests: Sequence[FinishedTest]) -> str:
                 "message": test.message,
                 "place": test.place,
                 "not_checked": test.not_checked,
+                "rows": [asdict(row) for row in test.rows],
             }
             for test in tests
         ],

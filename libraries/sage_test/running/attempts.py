@@ -18,6 +18,7 @@ from robot.api import ExecutionResult, ResultVisitor
 from robot.model import TestCase  # type: ignore[import-untyped]  # it has no type hints
 from robot.rebot import rebot  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_results.recording.row_result import RowResult, read_rows, write_rows
 from sage_results.recording.run import RUN_FILE_NAME
 from sage_results.recording.verdict import (
     FLAKY_TAG,
@@ -57,6 +58,7 @@ class Attempt:
     outcome: Outcome
     message: str
     log: str
+    rows: tuple[RowResult, ...] = ()
 
     def __str__(self) -> str:
         linking_verb = "" if self.outcome in {Outcome.PASSED, Outcome.FAILED} else "was "
@@ -197,7 +199,8 @@ def _read_attempts(output_paths: Sequence[Path], directory: Path) -> dict[str, l
     for number, output_path in enumerate(output_paths, start=1):
         log_path = os.path.relpath(output_path.with_name(LOG_FILE_NAME), directory)
         for test in ExecutionResult(output_path).suite.all_tests:
-            attempt = Attempt(number, determine_test_outcome(test.status, test.message), test.message.strip(), log_path)
+            outcome = determine_test_outcome(test.status, test.message)
+            attempt = Attempt(number, outcome, test.message.strip(), log_path, read_rows(test))
             attempts_by_test.setdefault(test.full_name, []).append(attempt)
     return attempts_by_test
 
@@ -235,3 +238,4 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
         if outcome is not Outcome.FAILED:
             test.tags.add(f"verdict-{outcome.value}")
         test.message = "\n\n".join([worst_attempt.message, attempts_summary, *other_attempt_descriptions])
+        write_rows(test, worst_attempt.rows)

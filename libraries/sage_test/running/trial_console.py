@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Sequence
 
 from rich.text import Text
 from robot import result, running
 
-from sage_results.recording.findings import ADVICE_PREFIX, SETUP_FAILURE_PREFIX, Finding
+from sage_results.recording.findings import SETUP_FAILURE_PREFIX
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN, determine_test_outcome
 from sage_test.running.progress import TEXT_STYLE_BY_TEST_STATUS, Progress
@@ -69,16 +68,3 @@ class TrialProgress(Progress):
                     f"{': '.join(filter(None, (self._current_test, self._current_step)))}"
                 )
             )
-
-
-def format_findings(findings: Sequence[Finding]) -> Iterator[str]:
-    """Yield the lines of the final summary.
-
-    For each fault, the summary gives the test's outcome, the fault's effect, the result of each promise, the
-    components that the fault hit, and any advice.
-    """
-    for finding in findings:
-        yield f"  {finding.name}: {finding.outcome.value}. {finding.effect}"
-        promise_lines = (f"{state}: {text}" for state, text in finding.promises)
-        yield from (f"      {line}" for line in (*finding.details, *promise_lines, *finding.coverage))
-        yield from (f"    {ADVICE_PREFIX}{line}" for line in finding.advice)

@@ -104,6 +104,7 @@ def start(tmp_path):
             Path(sys.executable).with_name("sage-test"),
             "try",
             "app.py",
+            "--details",
             *(f"--fault={name}" for name in fault.split(", ") if name),
         ]
         environ = {**os.environ, "SAGE_LAB": LAB}

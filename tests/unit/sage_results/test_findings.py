@@ -1,6 +1,6 @@
-"""The report of one application begins with each fault's verdict, effect and advice."""
+"""Results without records, as earlier releases stored them, still show each fault's verdict, effect and advice."""
 
-from dataclasses import replace
+from dataclasses import astuple, replace
 
 from sage_cli.data import get_bundled_path
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, build_findings
@@ -23,7 +23,7 @@ def page_of(message, tmp_path):
 
 
 def test_advice_is_a_sentence_with_the_options_of_try():
-    (found,) = build_findings([("A", Outcome.FAILED, f"{FAILURE}\n\nEvidence of every node: /a")])
+    (found,) = build_findings([("A", Outcome.FAILED, f"{FAILURE}\n\nEvidence of every node: /a", ())])
     assert (found.effect, found.details, found.coverage) == ("It stalled.", (), ("Hit: actor <A>.",))
     assert found.advice == ("Use --rate 2 or --working-dir.",)
 
@@ -34,15 +34,18 @@ def test_the_findings_precede_everything_else(tmp_path):
 
 
 def test_an_application_that_never_started_is_reported_once(tmp_path):
-    (found,) = build_findings([(name, Outcome.FAILED, NO_START) for name in "AB"])
+    (found,) = build_findings([(name, Outcome.FAILED, NO_START, ()) for name in "AB"])
     assert (found.name, found.effect, found.details) == ("Without Faults", "It did not start:", ("KeyError: 1",))
-    assert "Job Survives A Frozen Worker" not in page_of(NO_START, tmp_path).partition("</h3>")[0]
+    assert "Job Survives A Frozen Worker" not in page_of(NO_START, tmp_path).partition("</summary>")[0]
 
 
 def test_each_promise_is_listed_with_its_state(tmp_path):
     message = (
         "lost 2 writes; it stalled\nbroken: lose no write: lost 2 writes\nheld: be right: 0 of <9> wrong\nlatency: 1"
     )
-    (found,) = build_findings([("A", Outcome.FAILED, message)])
-    assert found.promises == (("broken", "lose no write: lost 2 writes"), ("held", "be right: 0 of <9> wrong"))
+    (found,) = build_findings([("A", Outcome.FAILED, message, ())])
+    assert [astuple(one) for one in found.promises] == [
+        ("lose no write", "broken", "lost 2 writes"),
+        ("be right", "held", "0 of <9> wrong"),
+    ]
     assert "be right: 0 of &lt;9&gt; wrong" in page_of(message, tmp_path).partition("<h2")[0]

@@ -34,4 +34,4 @@ def test_a_finding_has_the_whole_name(results: Path, capsys: pytest.CaptureFixtu
 
 def test_the_json_has_only_the_full_name(results: Path) -> None:
     (test,) = json.loads(format_results_as_json(read_finished_tests(results)))["tests"]
-    assert set(test) == {"name", "outcome", "seconds", "flaky", "message", "place", "not_checked"}
+    assert set(test) == {"name", "outcome", "seconds", "flaky", "message", "place", "not_checked", "rows"}

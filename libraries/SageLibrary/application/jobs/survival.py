@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
@@ -13,6 +14,7 @@ from robot.api import logger
 from sage_cli.waiting import Deadline, poll
 from sage_lab.faults import FaultKind
 from sage_results.recording import recording
+from sage_results.recording.advice import join_messages, prefix_message
 from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import (
@@ -61,6 +63,7 @@ from SageLibrary.steps.health import await_healthy
 from SageLibrary.steps.moments import TriggerWaiter
 from SageLibrary.stress.search_space import STORAGE_FAULTS, SearchSpace
 from SageLibrary.waiting import scale_seconds
+from SageLibrary.work.promise_results import PromiseResult, format_promise_lines
 
 LONGEST = timedelta(minutes=10)
 PATIENCE_SECONDS = 90.0
@@ -129,10 +132,12 @@ class SubmittedJob:
         self._baseline_run = run = self._runner.run(partial(self._await_job_exit, scale_seconds(timeout)), 0.0)
         self.baseline_result = run.program_result
         if problem := job.describe_problem(run.program_result, RunConditions.NO_FAULT):
-            message = f"the job '{job.command}' fails without any fault: {problem}"
+            message = prefix_message(f"the job '{job.command}' fails without any fault: ", problem)
             if run.program_result.status is None:  # the job timed out, possibly because it was starved
                 advice = f"if it needs more than {scale_seconds(timeout):g} s, raise timeout="
-                raise DeadlineError(append_advice("\n".join([message, *self._resource_shortage_hints]), advice))
+                raise DeadlineError(
+                    append_advice(join_messages("\n", [message, *self._resource_shortage_hints]), advice)
+                )
             raise ApplicationError(message)
         self._timeout_seconds = 3 * run.program_result.seconds + scale_seconds(PATIENCE_SECONDS)
         self._get_second_baseline_run = cache(partial(self._runner.run, lambda _: None, self._timeout_seconds))
@@ -164,6 +169,7 @@ class SubmittedJob:
         Raises AssertionError if the job does not survive, and InfraError if the lab fails. Raises InconclusiveError if
         the faults did not hit any of the job's tasks or actors.
         """
+        self._context.rows.begin(row.faults, row.target)
         skip_if_any_fault_unsupported(self._context, row.faults)
         if row.faults.always_kills_head(Target(row.target)):
             problem = f"'{row.faults}' on the head would end the job's driver, which runs there"
@@ -174,13 +180,13 @@ class SubmittedJob:
             raise InconclusiveError(append_advice(problem, advice))
         checker = JobRunChecker(self._job, should, self._baseline_run, self._get_second_baseline_run)
         if row.faults == NO_FAULT:
-            return checker.summarize_run(
-                self._run_job_and_check_outcome(row, checker, _FaultInjection(lambda _: row.target, 0.0))
+            return self._summarize(
+                checker, self._run_job_and_check_outcome(row, checker, _FaultInjection(lambda _: row.target, 0.0))
             )
         run_seconds = self._baseline_run.activity.longest_active_seconds(self._baseline_run.end_time)
         row, notice_advice = fit_notice(row, run_seconds)
         if row.target != EACH_COMPONENT:
-            return append_advice(checker.summarize_run(self._run_with_fault_on_target(row, checker)), *notice_advice)
+            return self._summarize(checker, self._run_with_fault_on_target(row, checker), "", *notice_advice)
         if not self._baseline_run.outcome_counts.has_gcs_counts:
             raise InfraError(
                 append_advice(
@@ -189,7 +195,7 @@ class SubmittedJob:
                 )
             )
         runs = []
-        with self._coverage.track_scenario():
+        with self._coverage.track_scenario(self._context.rows.set_coverage):
             while component := self._coverage.take_next_target():
                 runs += self._run_with_fault_on_component(row, checker, component)
             if not runs and not self._coverage.remaining_targets:  # every component is too short-lived to target
@@ -197,16 +203,20 @@ class SubmittedJob:
                 if not self._coverage.hit_components:
                     problem = f"'{row.faults}' hit none of the job's tasks or actors"
                     raise InconclusiveError(append_advice(problem, "let it run longer"))
-        message = checker.summarize_run(max(runs, key=lambda run: run.program_result.seconds)) + self._coverage.summary
-        message = append_advice(message, *notice_advice)
+        hints = list(notice_advice)
         if {"power cut", "lost for good"}.intersection(
             row.faults.names
         ) and self._grpc_keepalive_ms != RAY_DEFAULT_KEEPALIVE_MS:
             keepalive_setting = f"{KEEPALIVE_ENV_VAR}={self._grpc_keepalive_ms} (or cluster.keepalive)"
-            return append_advice(
-                message, f"set {keepalive_setting} on your nodes too: by default, Ray can wait 5 minutes here"
-            )
-        return message
+            hints.append(f"set {keepalive_setting} on your nodes too: by default, Ray can wait 5 minutes here")
+        slowest_run = max(runs, key=lambda run: run.program_result.seconds)
+        return self._summarize(checker, slowest_run, self._coverage.summary, *hints)
+
+    def _summarize(self, checker: JobRunChecker, run: JobRun, coverage: str = "", *advice: str) -> str:
+        """Record the summary of a row that passed, and return its message."""
+        summary = checker.summarize_run(run)
+        self._context.rows.summarize(summary, *advice)
+        return append_advice(summary + format_promise_lines(checker.evaluate_run(run)) + coverage, *advice)
 
     @property
     def _grpc_keepalive_ms(self) -> str:
@@ -227,7 +237,9 @@ class SubmittedJob:
         ):
             events = job.gcs_monitor.read_events()
             if resource_shortage := describe_persistent_resource_shortage(events):
-                raise InconclusiveError(f"the job '{self._job.command}' does not fit this lab: {resource_shortage}")
+                raise InconclusiveError(
+                    prefix_message(f"the job '{self._job.command}' does not fit this lab: ", resource_shortage)
+                )
             resource_demands = [event.details for event in events if event.name == "demand"]
             self._resource_shortage_hints = list(filter(None, map(describe_resource_shortage, resource_demands[-1:])))
 
@@ -301,9 +313,11 @@ class SubmittedJob:
             default=self._timeout_seconds
             + scale_seconds(LOST_NODE_PATIENCE_SECONDS) * (FaultKind.LOST_FOR_GOOD in row.faults.names),
         )
+        start_time = time.monotonic()
         run = self._runner.run(partial(self._inject_faults_when_target_busy, row, injection), timeout_seconds)
         if self._context.is_supervised:
             await_healthy(self._context)
+        period = start_time, time.monotonic()
         previously_hit_components = set(self._coverage.hit_components)
         for fault in injection.faults:
             if not _took_effect_too_late(fault, run):
@@ -315,13 +329,21 @@ class SubmittedJob:
                 )
         if not injection.faults and (problem := self._job.describe_problem(run.program_result, RunConditions.NO_FAULT)):
             raise ApplicationError(
-                append_advice(f"this run failed before any fault was injected: {problem}", FLAKY_JOB_ADVICE)
+                append_advice(
+                    prefix_message("this run failed before any fault was injected: ", problem), FLAKY_JOB_ADVICE
+                )
             )
         was_tested = bool(injection.faults) or row.faults == NO_FAULT
         check_problem = injection.during_fault_check_error or run_check_command(
             row.check_after_recovery * was_tested, get_dependency_environ(self._context), AFTER_RECOVERY_LABEL
         )
-        checker.check_run(run, timeout_seconds, self._get_run_conditions(row), check_problem)
+
+        def record(results: Sequence[PromiseResult]) -> None:
+            if was_tested:
+                nodes = (node for fault in injection.faults for node in fault.targets)
+                self._context.rows.add_injection(nodes, period, results, checker.list_figures(run))
+
+        checker.check_run(run, timeout_seconds, self._get_run_conditions(row), check_problem, record)
         if was_tested:
             self._runner.staged_application.check_shared_directory_was_used(row.faults)
         self._coverage.hit_components -= {

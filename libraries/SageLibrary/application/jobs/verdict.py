@@ -6,7 +6,9 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from sage_results.recording.findings import ADVICE_PREFIX, PromiseState, append_advice
+from sage_results.recording.advice import AdvisedMessage, join_messages, prefix_message
+from sage_results.recording.findings import PromiseState, append_advice
+from sage_results.recording.row_result import SECONDS, Figure
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.advice import RunConditions
 from SageLibrary.application.components import PlacementHistory, format_short_list
@@ -26,7 +28,7 @@ from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import ProgramResult
 from SageLibrary.work.judge import PASS_CHECKS_PHRASE
 from SageLibrary.work.promise import BE_RIGHT_PHRASE
-from SageLibrary.work.promise_results import PromiseResult, format_promise_lines, raise_unless_held
+from SageLibrary.work.promise_results import PromiseResult, raise_unless_held
 
 FINISH_PHRASE, LOSE_NO_WORK_PHRASE = "finish", "lose no work"
 RESULT_FILES_ADVICE = "let the job write its results to files, and name them in results="
@@ -38,23 +40,19 @@ LOST_ACTOR_STATE_ADVICE = (
 )
 
 
-def _split_advice(message: str) -> list[str]:
-    return message.split(f"\n{ADVICE_PREFIX}")
-
-
 def _mask_numbers(line: str) -> str:
     return re.sub(r"-?\d[\d.,]*", "0", line.strip())
 
 
 def _make_broken_result(promise: str, message: str, *advice: str, is_only_late: bool = False) -> PromiseResult:
-    text, *own_advice = _split_advice(message)
-    summary = text.partition("\n")[0]
-    return PromiseResult(promise, PromiseState.BROKEN, summary, text, (*own_advice, *advice), is_only_late)
+    text = AdvisedMessage(message, *advice)
+    summary = text.problem.partition("\n")[0]
+    return PromiseResult(promise, PromiseState.BROKEN, summary, text.problem, text.advice, is_only_late)
 
 
 def _make_unproven_result(promise: str, message: str, *advice: str) -> PromiseResult:
-    text, *own_advice = _split_advice(message)
-    return PromiseResult(promise, PromiseState.NOT_SHOWN, text, advice=(*own_advice, *advice))
+    text = AdvisedMessage(message, *advice)
+    return PromiseResult(promise, PromiseState.NOT_SHOWN, text.problem, advice=text.advice)
 
 
 @dataclass(frozen=True)
@@ -96,16 +94,33 @@ class JobRunChecker:
         return self.requires_baseline_comparison or bool(self.job.expected_text)
 
     def check_run(
-        self, run: JobRun, timeout: float, conditions: RunConditions = RunConditions.FAULT, check_problem: str = ""
+        self,
+        run: JobRun,
+        timeout: float,
+        conditions: RunConditions = RunConditions.FAULT,
+        check_problem: str = "",
+        report: Callable[[list[PromiseResult]], None] = lambda _: None,
     ) -> None:
         """Check that a run of the job survived the injected faults. ``check_problem`` is the failure of a user's check.
 
-        Raises AssertionError if the faults broke a promise, or InconclusiveError if one was not shown.
+        Raises AssertionError if the faults broke a promise, or InconclusiveError if one was not shown. Before that,
+        ``report`` gets the result of each promise.
         """
         results = self.evaluate_run(run, timeout, conditions)
-        raise_unless_held(
-            results + [PromiseResult(PASS_CHECKS_PHRASE, PromiseState.BROKEN, check_problem)] * bool(check_problem)
-        )
+        results += [PromiseResult(PASS_CHECKS_PHRASE, PromiseState.BROKEN, check_problem)] * bool(check_problem)
+        report(results)
+        raise_unless_held(results)
+
+    def list_figures(self, run: JobRun) -> list[Figure]:
+        """Return the duration and the counts of a run, beside those without faults."""
+        figures = [Figure("duration", run.program_result.seconds, SECONDS, self.baseline.program_result.seconds)]
+        counts, normal = run.outcome_counts, self.baseline.outcome_counts
+        if counts.has_gcs_counts and normal.has_gcs_counts:
+            figures += [
+                Figure("finished calls", counts.finished_tasks.total(), "", normal.finished_tasks.total()),
+                Figure("failed calls", counts.failed_tasks.total(), "", normal.failed_tasks.total()),
+            ]
+        return figures
 
     def evaluate_run(
         self, run: JobRun, timeout: float = 0.0, conditions: RunConditions = RunConditions.FAULT
@@ -113,9 +128,13 @@ class JobRunChecker:
         """Return the result of each promise, gravest first."""
         result, problem = run.program_result, self.job.describe_problem(run.program_result, conditions)
         if result.status is None:
-            return [_make_broken_result(FINISH_PHRASE, f"{timeout:.0f} s after the fault {problem}", is_only_late=True)]
+            return [
+                _make_broken_result(
+                    FINISH_PHRASE, prefix_message(f"{timeout:.0f} s after the fault ", problem), is_only_late=True
+                )
+            ]
         if result.status != self.job.expected_status:
-            return [_make_broken_result(FINISH_PHRASE, f"after {result.seconds:.0f} s {problem}")]
+            return [_make_broken_result(FINISH_PHRASE, prefix_message(f"after {result.seconds:.0f} s ", problem))]
         differences = [problem] if problem else self._compare_with_baseline(run)
         losses = self._check_losses(run, has_differences=bool(differences))
         results = [
@@ -126,7 +145,7 @@ class JobRunChecker:
         return list(filter(None, results))
 
     def summarize_run(self, run: JobRun) -> str:
-        """Return a line about a successful run, followed by each promise's counts."""
+        """Return a line about a successful run."""
         result = run.program_result
         outcome = (
             "finished correctly"
@@ -142,7 +161,6 @@ class JobRunChecker:
         return (
             f"{outcome} in {result.seconds:.1f} s, "
             f"{slowdown:.1f} times as long as without faults{result_file_notes}{loss_notes}"
-            f"{format_promise_lines(self.evaluate_run(run))}"
         )
 
     def _check_losses(self, run: JobRun, *, has_differences: bool) -> PromiseResult:
@@ -151,7 +169,7 @@ class JobRunChecker:
         try:
             lost_work = self._find_lost_work(run)
         except InconclusiveError as error:
-            return _make_unproven_result(LOSE_NO_WORK_PHRASE, str(error))
+            return _make_unproven_result(LOSE_NO_WORK_PHRASE, error.args[0])
         result, losses = run.program_result, format_short_list(lost_work)
         substitutes = counts.finished_tasks.keys() - baseline_counts.finished_tasks.keys()
         may_be_made_up_for = self.requires_baseline_comparison or (substitutes and self.has_result_check)
@@ -200,10 +218,12 @@ class JobRunChecker:
         restarted_actors = run.outcome_counts.restarted_actors - self.baseline.outcome_counts.restarted_actors
         try:
             if differences and (is_loss_proven or self._did_fault_change_results(run)):
-                message = f"after {result.seconds:.0f} s " * (not is_loss_proven) + "; ".join(differences)
+                message = prefix_message(
+                    f"after {result.seconds:.0f} s " * (not is_loss_proven), join_messages("; ", differences)
+                )
                 return _make_broken_result(phrase, message, *[LOST_ACTOR_STATE_ADVICE] * bool(restarted_actors))
         except InconclusiveError as error:
-            return _make_unproven_result(phrase, str(error))
+            return _make_unproven_result(phrase, error.args[0])
         if reason := self._explain_empty_comparison(run) or self._explain_misplaced_text(run):
             return _make_unproven_result(phrase, reason)
         if self.has_result_check:
@@ -344,7 +364,7 @@ class JobRunChecker:
         control_run = self.get_control_run()
         if problem := self.job.describe_problem(control_run.program_result, RunConditions.NO_FAULT):
             raise InconclusiveError(
-                append_advice(f"a second run without faults failed: {problem}", NONDETERMINISM_ADVICE)
+                append_advice(prefix_message("a second run without faults failed: ", problem), NONDETERMINISM_ADVICE)
             )
         if self.job.describe_problem(run.program_result) or not self._compare_with_baseline(control_run):
             return True

@@ -16,7 +16,8 @@ from robot.errors import ExecutionFailed  # type: ignore[import-untyped]  # it h
 from sage_cli.waiting import Deadline
 from sage_lab import LabError
 from sage_lab.faults import heal_all
-from sage_results.recording.findings import FAULT_SEARCH_LINE_PREFIX
+from sage_results.recording.row_messages import FAULT_SEARCH_LINE_PREFIX
+from sage_results.recording.row_result import RowResult
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from SageLibrary.application.search.loop import ScenarioAttempt, ScenarioSearch, Simplifier
 from SageLibrary.arguments.faults import Faults
@@ -56,6 +57,7 @@ class FaultSearch:
             template_row,
             promises,
         )
+        self._draft_by_error: dict[Exception | None, RowResult] = {}
 
     def run(self, time_limit: timedelta, seed: int, faults: Sequence[str]) -> str:
         """Run the search, and return a report if the application survived every fault.
@@ -92,15 +94,21 @@ class FaultSearch:
             (self._context.get_results_directory() / SEARCH_RESULT_FILE_NAME).write_text(
                 json.dumps(search_record, indent=2), encoding="utf-8"
             )
-        coverage_summary = _describe_coverage(search, fault_target_pairs, seed)
+        rows, notes = self._context.rows, _describe_coverage(search, fault_target_pairs, seed)
+        rows.begin("random faults")
+        coverage_summary = "".join(f"\n{FAULT_SEARCH_LINE_PREFIX}{line}" for line in notes)
         if failure:
+            rate, cells = search.describe_failure_rate(failure.row), "    ".join(failing_row_cells)
+            rows.draft = self._draft_by_error[failure.error]
+            rows.add_notes(f"this row {rate}: {cells}", *notes)
             raise WrongResultError(
-                f"{failure.error}\n{FAULT_SEARCH_LINE_PREFIX}this row {search.describe_failure_rate(failure.row)}: "
-                f"{'    '.join(failing_row_cells)}{coverage_summary}"
-            )
+                f"{failure.error}\n{FAULT_SEARCH_LINE_PREFIX}this row {rate}: {cells}{coverage_summary}"
+            ) from failure.error
+        rows.add_notes(*notes)
         if search.has_no_recent_verdict:
             raise InconclusiveError(f"the search got no verdict: {search.attempts[-1].error}{coverage_summary}")
-        return f"no failure found, which does not show that there is none{coverage_summary}"
+        rows.summarize(summary := "no failure found, which does not show that there is none")
+        return summary + coverage_summary
 
     def _is_fault_supported(self, fault: str) -> bool:
         try:
@@ -119,6 +127,8 @@ class FaultSearch:
             attempt = ScenarioAttempt(row, InconclusiveError(str(error)))
         except (AssertionError, LabError) as error:
             attempt = ScenarioAttempt(row, reclassify_if_lab_failed(classify_error(error), self._context, start_time))
+        self._draft_by_error[attempt.error] = self._context.rows.draft
+        self._context.rows.begin("random faults")  # an error between attempts belongs to none of them
         heal_all(self._context.lab)
         logger.info(describe_attempt(attempt), also_console=True)
         return attempt
@@ -141,7 +151,7 @@ def list_untested_pairs(
 
 def _describe_coverage(
     search: ScenarioSearch[ScenarioRow], fault_target_pairs: Sequence[FaultTargetPair], seed: int
-) -> str:
+) -> list[str]:
     untested_pairs = list_untested_pairs(search, fault_target_pairs)
     run_count = len(search.attempts)
     lines = [
@@ -154,4 +164,4 @@ def _describe_coverage(
             f"not tested on {target}: "
             f"{', '.join(fault for fault, fault_target in untested_pairs if fault_target == target)}"
         )
-    return "".join(f"\n{FAULT_SEARCH_LINE_PREFIX}{line}" for line in lines)
+    return lines

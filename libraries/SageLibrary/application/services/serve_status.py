@@ -69,22 +69,34 @@ class ServeStatus:
         states = [f"{name} is {application['state']}" for name, application in self.applications.items()]
         return "; ".join([*states, *replica_summaries]) or "no application is deployed"
 
+    def find_single_points_of_failure(
+        self, replicas_on_faulted_nodes: Mapping[str, int]
+    ) -> list[tuple[str, Mapping[str, Any]]]:
+        """Return the deployments that have one replica, or all replicas on a node that the fault hits."""
+        return [
+            (name, deployment)
+            for name, deployment in self.deployments
+            if replicas_on_faulted_nodes
+            and (count := deployment["replicas"].get(RUNNING_STATE, 0))
+            and count in {1, replicas_on_faulted_nodes.get(name)}
+        ]
+
     def suggest_settings(self, replicas_on_faulted_nodes: Mapping[str, int]) -> list[str]:
         """Suggest Serve settings that would help the service survive a fault.
 
         ``replicas_on_faulted_nodes`` maps each deployment to its number of replicas on the nodes that the fault hits.
         """
         suggestions = []
-        for name, deployment in self.deployments:
+        for name, deployment in self.find_single_points_of_failure(replicas_on_faulted_nodes):
             count = deployment["replicas"].get(RUNNING_STATE, 0)
             replica_count_setting = (
                 "num_replicas" if deployment.get("min_replicas") is None else "autoscaling_config.min_replicas"
             )
-            if count == 1 and replicas_on_faulted_nodes:
+            if count == 1:
                 suggestions.append(
                     f"{name} has one replica: set {replica_count_setting} to 2 or more, and max_replicas_per_node to 1"
                 )
-            elif count and replicas_on_faulted_nodes.get(name) == count:
+            else:
                 suggestions.append(f"all replicas of {name} ran on one node: set max_replicas_per_node to 1")
         return suggestions
 

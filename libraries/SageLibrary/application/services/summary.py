@@ -1,20 +1,22 @@
-"""Build the summary message for a service that passed a fault test."""
+"""The summary and the figures of a service under a fault."""
 
 from __future__ import annotations
 
 import math
-from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import asdict
 
-from sage_results.recording.findings import PromiseState
+from sage_results.recording.row_result import SECONDS, Figure, merge_promises
+from sage_results.recording.work import WorkloadStatistics
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.work import writes
+from SageLibrary.work.checks import find_wrong_answers
 from SageLibrary.work.judge import WorkloadEvaluation
-from SageLibrary.work.promise_results import PromiseResult, format_promise_lines
+from SageLibrary.work.promise_results import format_promise_lines
 
 
 def summarize_service_test(request_mix: RequestMix, evaluations: Sequence[WorkloadEvaluation]) -> str:
-    """Return a line about the requests, writes and upgrade in a service test, followed by each promise's counts.
+    """Return a line about the requests, writes and upgrade in a service test that passed.
 
     ``evaluations`` holds one result for each fault injection.
     """
@@ -41,11 +43,31 @@ def summarize_service_test(request_mix: RequestMix, evaluations: Sequence[Worklo
         parts.append(f"upgraded in {last_history.upgrade_end_time - last_history.upgrade_start_time:.1f} s")
         if all(probe.expected_text == probe.expected_text_after_upgrade for probe in template_probes):
             parts.append("no request tells the versions apart")
-    summaries_by_promise: dict[str, list[str]] = defaultdict(list)
-    for result in (result for evaluation in evaluations for result in evaluation.results):
-        summaries_by_promise[result.promise].append(result.summary)
-    results = [
-        PromiseResult(promise, PromiseState.HELD, ", then ".join(dict.fromkeys(summaries)))
-        for promise, summaries in summaries_by_promise.items()
+    return "; ".join(parts)
+
+
+def format_promises_and_latency(evaluations: Sequence[WorkloadEvaluation]) -> str:
+    """Return the lines that follow the summary in a test's message."""
+    promises = merge_promises([result for evaluation in evaluations for result in evaluation.results])
+    return format_promise_lines(promises) + "".join(one.format_latency() for one in evaluations)
+
+
+def list_service_figures(stats: WorkloadStatistics, evaluation: WorkloadEvaluation) -> list[Figure]:
+    """Return the counts and times of a service's traffic during one injection."""
+    normal = asdict(stats.baseline_latency) if stats.baseline_latency else {}
+    figures = [
+        Figure("requests", stats.asked),
+        Figure("answered", stats.answered),
+        Figure("wrong", len(list(find_wrong_answers(evaluation.history)))),
+        Figure("longest stall", stats.stall, SECONDS),
+        *(
+            Figure(f"{name} latency", seconds, SECONDS, normal.get(name))
+            for name, seconds in (asdict(stats.latency) if stats.latency else {}).items()
+        ),
     ]
-    return "; ".join(parts) + format_promise_lines(results) + "".join(one.format_latency() for one in evaluations)
+    if acknowledged := [write for write in evaluation.history.writes if write.is_acknowledged]:
+        figures += [
+            Figure("acknowledged writes", len(acknowledged)),
+            Figure("writes read back", sum(bool(write.copy_count) for write in acknowledged)),
+        ]
+    return figures

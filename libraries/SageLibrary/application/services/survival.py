@@ -12,6 +12,7 @@ from datetime import timedelta
 from robot.api import logger
 
 from sage_cli.waiting import Deadline
+from sage_results.recording.advice import AdvisedMessage
 from sage_results.recording.findings import PromiseState, append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
@@ -33,7 +34,11 @@ from SageLibrary.application.services.deployment import (
 from SageLibrary.application.services.read_back import READ_BY_ID_BLIND_SPOT, WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.scenario import ServiceScenario, ServiceUnderTest
-from SageLibrary.application.services.summary import summarize_service_test
+from SageLibrary.application.services.summary import (
+    format_promises_and_latency,
+    list_service_figures,
+    summarize_service_test,
+)
 from SageLibrary.application.services.traffic import TrafficGenerator
 from SageLibrary.application.services.upgrade import Upgrade
 from SageLibrary.application.spec.service import Service
@@ -123,6 +128,7 @@ class ServedApplication:
 
         Raises AssertionError if the service does not survive, or InconclusiveError if a promise was not shown.
         """
+        self._context.rows.begin(row.faults, row.target, row.upgrade_version)
         for promise in should:
             if promise.request_name:
                 self._request_mix.check_request_name(promise.request_name)
@@ -147,9 +153,9 @@ class ServedApplication:
         if row.faults != NO_FAULT or upgrade:
             self._check_baseline(should)
         if row.target != EACH_COMPONENT:
-            return summarize_service_test(self._request_mix, [self._run_fault_scenario(row, should, upgrade)])
+            return self._summarize([self._run_fault_scenario(row, should, upgrade)])
         coverage, evaluations = FaultCoverage(), list[WorkloadEvaluation]()
-        with coverage.track_scenario():
+        with coverage.track_scenario(self._context.rows.set_coverage):
             while not evaluations or coverage.remaining_targets:
                 # Redeploy, so that this fault is not blamed for the effect of the previous fault.
                 if self._deployment.is_upgraded or self._deployment.find_deployments_left_on_one_node():
@@ -166,9 +172,8 @@ class ServedApplication:
                     components_on_worker = find_components_on_nodes(placement, [worker])
                     coverage.hit_components |= components_on_worker
                     actors = [candidate.name for candidate in components_on_worker if candidate.kind == ACTOR_KIND]
-                    advice = [describe_lost_actors(actors)] if actors else []
                     evaluations.append(
-                        self._run_fault_scenario(replace(row, target=Target(worker)), should, upgrade, advice)
+                        self._run_fault_scenario(replace(row, target=Target(worker)), should, upgrade, actors)
                     )
         if not evaluations:
             raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
@@ -176,7 +181,13 @@ class ServedApplication:
             f"all replicas of {name} share one node afterwards: set max_replicas_per_node"
             for name in self._deployment.find_deployments_left_on_one_node()
         ]
-        return append_advice(summarize_service_test(self._request_mix, evaluations) + coverage.summary, *advice)
+        return self._summarize(evaluations, coverage.summary, *advice)
+
+    def _summarize(self, evaluations: Sequence[WorkloadEvaluation], coverage: str = "", *advice: str) -> str:
+        """Record the summary of a row that passed, and return its message."""
+        summary = summarize_service_test(self._request_mix, evaluations)
+        self._context.rows.summarize(summary, *advice)
+        return append_advice(summary + format_promises_and_latency(evaluations) + coverage, *advice)
 
     def _redeploy_if_needed(self) -> None:
         """Redeploy the service if an earlier test or a cluster restart left it stopped, broken or upgraded."""
@@ -241,25 +252,32 @@ class ServedApplication:
             )
 
     def _run_fault_scenario(
-        self, row: ScenarioRow, promises: Sequence[Promise], upgrade: Upgrade | None, advice: Sequence[str] = ()
+        self, row: ScenarioRow, promises: Sequence[Promise], upgrade: Upgrade | None, hit_actors: Sequence[str] = ()
     ) -> WorkloadEvaluation:
         context, deployment = self._context, self._deployment
         deployment.await_replicas(0.0)  # refreshes the Serve status
         row = replace(row, target=row.target.resolved(context.lab.nodes))
         service = ServiceUnderTest(context, deployment, self._request_mix, self._write_verifier)
         scenario = ServiceScenario(service, row, promises, upgrade)
-        advice = [
-            *deployment.status.suggest_settings(deployment.count_max_replicas_per_node(scenario.targets)),
-            *advice,
-        ]
+        status, hit_replicas = deployment.status, deployment.count_max_replicas_per_node(scenario.targets)
         self._last_scenario_failed = True
         evaluation = scenario.run(self._baseline_history if scenario.targets or upgrade else None)
         self._last_scenario_failed = bool(evaluation.violations)
-        advice = [HEAD_LOSS_ADVICE] * scenario.was_redeployed + advice
-        # If there is advice, the fault hit a single point of failure. That also explains any backlog of requests.
-        if scenario.targets and not advice and (congestion := describe_congestion(evaluation, self._request_mix.rate)):
-            raise InconclusiveError(congestion + evaluation.format_latency())
-        scenario.runner.raise_unless_passed(evaluation, *(advice or self._advise(row, evaluation)))
+        for stats in evaluation.workload_stats:
+            figures = list_service_figures(stats, evaluation)
+            context.rows.add_injection(scenario.targets, (stats.begin, stats.end), evaluation.results, figures)
+        # A single point of failure explains a backlog of requests, so the lab's capacity is then no excuse.
+        if scenario.was_redeployed or hit_actors or status.find_single_points_of_failure(hit_replicas):
+            advice = [
+                *[HEAD_LOSS_ADVICE] * scenario.was_redeployed,
+                *status.suggest_settings(hit_replicas),
+                *[describe_lost_actors(hit_actors)] * bool(hit_actors),
+            ]
+        elif scenario.targets and (congestion := describe_congestion(evaluation, self._request_mix.rate)):
+            raise InconclusiveError(AdvisedMessage(congestion, appendix=evaluation.format_latency()))
+        else:
+            advice = self._advise(row, evaluation)
+        scenario.runner.raise_unless_passed(evaluation, *advice)
         deployment.staged_application.check_shared_directory_was_used(row.faults)
         return evaluation
 

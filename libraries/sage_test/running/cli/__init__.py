@@ -29,7 +29,7 @@ APPLICATION_OPTION_SECTIONS = {
     "Fault": ("--fault", "--target", "--lasting", "--notice"),
     "Search": ("--minutes", "--seed"),
     "Cluster": ("--workers", "--cpus", "--gpus", "--memory", "--head-cpus", "--gcs-fault-tolerance"),
-    "Output": ("--save", "--outputdir"),
+    "Output": ("--details", "--save", "--outputdir"),
 }
 """The headings in the help of `try` and `explore`."""
 

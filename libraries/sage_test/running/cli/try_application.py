@@ -112,6 +112,7 @@ non_repeatable_option = partial(click.option, multiple=True, callback=_reject_re
 )
 @click.option("--timeout", metavar="TIME", help="Limit for the run without faults.  [default: 10 min; service: 2 min]")
 @click.option("--save", type=click.Path(path_type=Path, dir_okay=False), help="Also write the suite to this new file.")
+@click.option("--details", is_flag=True, help="Print every promise and figure, also of the faults that passed.")
 @outputdir_option("results/try")
 def try_job(
     job: tuple[str, ...],
@@ -133,6 +134,7 @@ def try_job(
     search: RandomFaultSearch | None = None,
     mount: tuple[str, ...] = (),
     gcs_fault_tolerance: bool | None = None,
+    details: bool = False,
     **options: str | float | None,
 ) -> None:
     """Run your Ray application without faults, then under each fault.
@@ -186,7 +188,7 @@ def try_job(
     run_suites(outputdir, [*TRIAL_CONSOLE_OPTIONS, *metadata], [str(save or outputdir / GENERATED_SUITE_FILE_NAME)])
     if search:
         search.save_reproducer(trial.render_suite)
-    _print_findings_and_exit(trial.application.name, outputdir, untried)
+    _print_findings_and_exit(trial.application.name, outputdir, untried, details)
 
 
 def _write_suite(suite_text: str, *files: Path | None) -> None:
@@ -263,17 +265,19 @@ def _validate_suite(suite_text: str) -> None:
         )
 
 
-def _print_findings_and_exit(application_name: str, directory: Path, untried_faults: str = "") -> None:
+def _print_findings_and_exit(
+    application_name: str, directory: Path, untried_faults: str = "", details: bool = False
+) -> None:
     from sage_results.recording.findings import build_findings
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, compute_overall_verdict
+    from sage_results.report.console import format_findings
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
     from sage_test.running.run import read_finished_tests
-    from sage_test.running.trial_console import format_findings
 
     tests = read_finished_tests(directory)
     click.echo(f"\n{application_name}, fault by fault:")
-    findings = build_findings((test.short_name, test.outcome, test.message) for test in tests)
-    click.echo("\n".join(format_findings(findings)))
+    findings = build_findings((test.short_name, test.outcome, test.message, test.rows) for test in tests)
+    click.echo("\n".join(format_findings(findings, has_details=details)))
     if untried_faults:
         click.echo(f"not tried: {untried_faults}; choose them with --fault")
     if (directory / "jobs").is_dir():

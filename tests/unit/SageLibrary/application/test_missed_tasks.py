@@ -19,6 +19,8 @@ from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import EACH_COMPONENT, Target
+from SageLibrary.observers.row_recorder import RowRecorder
+from SageLibrary.observers.timeline import Timeline
 
 UNHARMED = {"finished": {"step": 6}}
 RETRIED = {"finished": {"step": 6}, "interrupted": {"step": 1}}
@@ -29,7 +31,7 @@ LOST = {"finished": {"step": 5}, "failed": {"step": 1}, "interrupted": {"step": 
 def count_runs(request, monkeypatch):
     """Return a function that checks a job whose runs under the fault have the given tallies, and counts those runs."""
 
-    def check(kind, *tallies, component_kind="task", task_name="step", injected=104.1, started=100.0):
+    def check(kind, *tallies, component_kind="task", task_name="step", injected=104.1, started=100.0, rows=None):
         remaining = [UNHARMED, *tallies]
 
         def inject(_job, _row, injection, _running_job):
@@ -55,7 +57,8 @@ def count_runs(request, monkeypatch):
         monkeypatch.setattr(job_steps.SubmittedJob, "_inject_faults_when_target_busy", inject)
         monkeypatch.setattr(job_steps.SubmittedJob, "_grpc_keepalive_ms", "10000")
         job = MagicMock(describe_problem=lambda *_: "", expected_status=0, expected_text="", result_file_patterns=())
-        submitted = job_steps.SubmittedJob(MagicMock(is_supervised=False, dependencies={}), job, timedelta(minutes=1))
+        context = MagicMock(is_supervised=False, dependencies={}, rows=rows or MagicMock())
+        submitted = job_steps.SubmittedJob(context, job, timedelta(minutes=1))
         submitted.check_survival(ScenarioRow(Faults(kind), request.param, timedelta(0), "", Moment(), {}), [])
         return len(tallies) - len(remaining)
 
@@ -113,3 +116,14 @@ def test_a_job_of_a_few_instant_tasks_passes_only_if_one_was_interrupted(count_r
     assert count_runs("raylet killed", UNHARMED, RETRIED, started=103.9) == 2
     with pytest.raises(InconclusiveError, match="interrupted no task"):
         count_runs("raylet killed", UNHARMED, UNHARMED, UNHARMED, started=103.9)
+
+
+def test_a_job_records_each_run_with_its_promises_and_figures(count_runs):
+    rows = RowRecorder(Timeline())
+    with pytest.raises(WrongResultError) as raised:
+        count_runs("power cut", UNHARMED, LOST, rows=rows)
+    rows.end_keyword(0, raised.value)
+    (row,) = rows.pop_finished()
+    assert [one.promises[0].state for one in row.injections] == ["held", "broken"]
+    assert "finished calls 5 (6 without faults)" in map(str, row.injections[-1].figures)
+    assert "max_retries" in row.advice[0]

@@ -12,6 +12,7 @@ import pytest
 from robot.errors import ExecutionFailed
 
 from sage_cli.waiting import Deadline
+from sage_results.recording.advice import append_advice
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from SageLibrary.application.search import faults
 from SageLibrary.application.search.faults import SCENARIO_SIMPLIFIERS, describe_attempt, list_untested_pairs
@@ -20,6 +21,8 @@ from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
+from SageLibrary.observers.row_recorder import RowRecorder
+from SageLibrary.observers.timeline import Timeline
 from SageLibrary.stress.search_space import SearchSpace, generate_random_scenarios
 
 PAIRS = SearchSpace(["worker-1"], ["redis"], False, 5).list_fault_target_pairs()
@@ -81,13 +84,13 @@ def test_inconclusive_runs_test_nothing():
     assert describe_attempt(search.attempts[0]).endswith("inconclusive (missed)")
 
 
-def search_application(tmp_path, monkeypatch, *errors):
+def search_application(tmp_path, monkeypatch, *errors, rows=None):
     monkeypatch.setattr(faults, "heal_all", lambda _: None)
     monkeypatch.setattr(faults, "skip_if_any_fault_unsupported", lambda *_: None)
     monkeypatch.setattr(faults, "reclassify_if_lab_failed", lambda error, *_: error)
     application = Mock(get_search_space=lambda: SearchSpace(["worker-1"], [], False, 5))
     application.check_survival.side_effect = errors
-    context = Mock(get_results_directory=lambda: tmp_path)
+    context = Mock(get_results_directory=lambda: tmp_path, rows=rows or Mock())
     faults.FaultSearch(context, application, replace(BASE, upgrade_version=""), []).run(timedelta(minutes=1), 1, [])
 
 
@@ -100,3 +103,13 @@ def test_a_found_failure_outlasts_an_interrupt(tmp_path, monkeypatch):
 def test_an_application_that_fails_without_faults_fails_the_search(tmp_path, monkeypatch):
     with pytest.raises(ApplicationError):
         search_application(tmp_path, monkeypatch, ApplicationError("without any fault, 3 answers were wrong"))
+
+
+def test_a_search_records_one_row_with_the_advice_of_its_failure(tmp_path, monkeypatch):
+    rows, failure = RowRecorder(Timeline()), WrongResultError(append_advice("lost", "retry"))
+    with pytest.raises(WrongResultError) as raised:
+        search_application(tmp_path, monkeypatch, None, failure, ExecutionFailed("stop", exit=True), rows=rows)
+    rows.end_keyword(0, raised.value)
+    (row,) = rows.pop_finished()
+    assert (row.summary, row.advice) == ("lost", ("retry",))
+    assert row.notes[0].startswith("this row failed")
