@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
-from typing import Annotated
+from typing import Annotated, Any
 
 from pydantic import TypeAdapter, ValidationError
 
@@ -32,7 +32,8 @@ def check_setting(key: str, text: str | None = None) -> None:
     try:
         Config.model_validate({section: {name: value}})
     except ValidationError:
+        own_type: Any = Annotated[field.annotation, *field.metadata, None]
         try:  # the value may only conflict with another key's default
-            TypeAdapter(Annotated[field.annotation, *field.metadata, None]).validate_python(value)
+            TypeAdapter(own_type).validate_python(value)
         except ValidationError as error:
             raise ValueError(f"{key} has to be {field.description or error.errors()[0]['msg']}") from error

@@ -80,7 +80,7 @@ class Chinese:
             method.robot_name or _to_title_case(name): name for name, method in self._english_library.keywords.items()
         }
         translations = load_translations().keywords
-        self._english_keywords = {
+        self._english_keywords: dict[str, str] = {
             translations[name][0]: method_name
             for name, method_name in method_names_by_keyword.items()
             if name in translations

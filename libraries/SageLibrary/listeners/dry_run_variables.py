@@ -13,6 +13,8 @@ from robot import running
 from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 from robot.libraries.BuiltIn import BuiltIn
 
+from SageLibrary.listeners.dry_run_arguments import TYPO_SIMILARITY_THRESHOLD
+
 _VARIABLE_PATTERN = re.compile(r"(?<!\\)[$@&]\{([^\W\d][\w ]*)")
 _SETTER_PATTERN = re.compile(r"Set (Local|Test|Task|Suite|Global) Variable")
 _EXIT_PATTERN = re.compile(r"(return from keyword|skip|pass execution|(exit|continue) for loop)( if)?", re.IGNORECASE)
@@ -118,7 +120,7 @@ class VariableTracker:
                 continue
             known = {_normalise(other): other for other in (*assigned, *defined)}
             if _normalise(name) not in known:
-                similar = difflib.get_close_matches(_normalise(name), known, n=1)
+                similar = difflib.get_close_matches(_normalise(name), known, n=1, cutoff=TYPO_SIMILARITY_THRESHOLD)
                 hint = f"; did you mean '{known[similar[0]]}'?" if similar else "."
                 yield f"unknown variable '{name}'{hint} Define it, or give it with --variable"
 
