@@ -47,6 +47,7 @@ CASES = {
     f"{SHOP}; {ROW} | p99 at most 500": "WARN write '500 ms'",
     f"{SHOP}; {ROW} | answers within 200": "WARN write '200 ms'",
     f"{SHOP}; {ROW} | p99 at most 500 ms": "",
+    f"{SHOP}; 服务应经受住 | 冻结 | head | 1 秒 | p95不超过 500": "WARN has no unit",
     ROW: "FAIL there is no service",
     f"VAR | ${{name}} | Serve Application; Run Keyword | ${{name}} | shop/serve.yaml; {ROW}": "",
     f"{SHOP}; {ROW} | during=restart --roling": "FAIL --rolling",

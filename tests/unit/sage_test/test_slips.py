@@ -27,6 +27,7 @@ SLIPS = {
     "variable": (r"(?<=[$@]\{)(NODES|free|status)(?=\}(?!=))", misspell),
     "file": (r"\w+(?=\.(yaml|sql|txt)\b)", misspell),
     "separator before a name": (r"(?<=[^\s.])  +(?!return_rc)(?=\w+=)", lambda *_: " "),
+    "unit of a latency": (r"(?<=p99 at most \d) s", lambda *_: ""),
     "separator in a row": (r"(?<=\w)  +(?=\d+ [s秒]|lose|stall|duplicate|p99)", lambda *_: " "),
 }
 
