@@ -44,9 +44,9 @@ class Figure:
     """One finite measurement. Programs select it by ``name``, so a released name stays. A count has no ``unit``."""
 
     name: str
-    value: float
+    value: int | float
     unit: str = ""
-    without_faults: float | None = None
+    without_faults: int | float | None = None
 
     def format_value(self, value: float) -> str:
         """Format a value in this figure's unit."""

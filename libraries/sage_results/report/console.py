@@ -10,6 +10,7 @@ from sage_results.recording.findings import ADVICE_PREFIX, Finding, group_advice
 from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome
 
 COLOUR_BY_OUTCOME = {Outcome.PASSED: "green", Outcome.FAILED: "red"}
+MAX_FAILURE_CHARACTERS = 120
 
 
 def format_findings(findings: Sequence[Finding], *, has_details: bool = False) -> Iterator[str]:
@@ -21,7 +22,11 @@ def format_findings(findings: Sequence[Finding], *, has_details: bool = False) -
     name_width = max((len(finding.name) for finding in findings), default=0)
     for finding in findings:
         outcome = click.style(finding.outcome.ljust(outcome_width), COLOUR_BY_OUTCOME.get(finding.outcome, "yellow"))
-        yield f"  {outcome}  {finding.name:{name_width}}  {finding.effect}"
+        effect = finding.effect
+        is_brief = finding.outcome is Outcome.FAILED and len(findings) > 1 and not has_details
+        if is_brief and len(effect) > MAX_FAILURE_CHARACTERS:  # Ray's errors would fill the screen
+            effect = f"{effect[:MAX_FAILURE_CHARACTERS].rstrip()}..."
+        yield f"  {outcome}  {finding.name:{name_width}}  {effect}"
         lines = _list_everything(finding) if has_details else _list_problems(finding)
         yield from (f"  {'':{outcome_width}}    {line}" for line in (*finding.details, *lines, *finding.notes))
     previous_names: list[str] = []

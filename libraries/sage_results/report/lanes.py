@@ -10,7 +10,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from sage_results.recording.figures import FaultTimings, measure_fault_timings
+from sage_results.recording.figures import RUNNING_STATE, FaultTimings, measure_fault_timings
 from sage_results.recording.progress import FINAL_PROGRESS_PATTERN, is_progress_message
 from sage_results.recording.recording import UNSUPERVISED_STATE, Observation, Recording
 from sage_results.recording.work import WorkloadStatistics
@@ -145,6 +145,8 @@ def compute_period_layout(
     ]
     if not lanes and not workloads:
         return None
+    if workloads:  # the requests need the room of the nodes on which nothing happened
+        lanes = [lane for lane in lanes if lane.faults or any(bar.label != RUNNING_STATE for bar in lane.states)]
     bands = [
         replace(_build_fault_bar(one, axis), label=f"{one.fault.kind} on {', '.join(one.fault.targets)}")
         for one in timings

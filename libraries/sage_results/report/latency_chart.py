@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from sage_results.recording.work import RequestInterval, WorkloadStatistics, format_latency
 
 MIN_LATENCY_SECONDS = 0.001
-HEADROOM = 3.0
+HEADROOM = 4.0
 """The factor between the slowest answer and the top of the scale, which leaves room for a fault's name."""
 
 

@@ -60,6 +60,9 @@ class TrialProgress(Progress):
             self._print(Text(f"cleaning up failed: {result.teardown.message}", style="bold red"))
         self._print(Text(f"\nfinished in {self._tracker.elapsed_time_text}"))
 
+    def result_file(self, kind: str, path: object) -> None:
+        """Print none of Robot's files: the summary names the report, which links to the log."""
+
     def _print_progress_periodically(self) -> None:
         while not self._suite_ended.wait(PROGRESS_LINE_INTERVAL_SECONDS):
             self._print(

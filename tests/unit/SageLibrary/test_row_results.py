@@ -134,6 +134,21 @@ def test_every_fault_and_the_first_failures_chart_fit_one_screen(results):
             assert too_wide(page) <= 0
 
 
+@pytest.mark.slow
+def test_a_failed_setup_gives_its_record_to_the_tests(results, tmp_path):
+    settings = (
+        (results / "try.robot").read_text().replace("*** Test Cases", "Suite Setup  Survives Power Cut\n*** Keywords")
+    )
+    (tmp_path / "try.robot").write_text(f"{settings}\n*** Test Cases ***\nA\n  No Operation\nB\n  No Operation")
+    subprocess.run([sys.executable, "-m", "robot", "try.robot"], cwd=tmp_path, check=False, timeout=120)
+    assert ["num_replicas" in test.rows[0].advice[0] for test in read_finished_tests(tmp_path)] == [True, True]
+
+
+def test_long_failures_are_cut_unless_details_are_asked_for():
+    findings = build_findings((name, Outcome.FAILED, "word " * 60 + "end", ()) for name in "AB")
+    assert ["end" in next(format_findings(findings, has_details=on)) for on in (False, True)] == [False, True]
+
+
 def test_a_merged_test_has_the_rows_of_its_worst_attempt(tmp_path):
     for name, message in (("first", "it stalled"), ("second", "InconclusiveError: it missed")):
         suite = result.TestSuite("Try")
