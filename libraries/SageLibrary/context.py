@@ -12,7 +12,7 @@ from packaging.version import Version
 from robot.api import SkipExecution, logger
 from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
-from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, DeploymentManager, OperationResult
+from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, DeploymentManager, OperationResult, SageError
 from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
@@ -32,8 +32,10 @@ from SageLibrary.observers.row_recorder import RowRecorder
 from SageLibrary.observers.timeline import Timeline
 from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED, randomize_config
 from SageLibrary.stress.search_space import SupportsFaultSearch
-from SageLibrary.waiting import set_slowdown
+from SageLibrary.waiting import scale_seconds, set_slowdown
 from SageLibrary.wheels import start_host_namespace_thread
+
+STOP_LOCK_TIMEOUT_SECONDS = 60.0
 
 
 class Context:
@@ -55,6 +57,8 @@ class Context:
         self.expected_nodes: list[str] = []
         """The names of the nodes that this test run requested. A lab that already existed may lack some of them."""
         self.cleanups = CleanupStack()
+        self.secret_erasers: list[Callable[[], None]] = []
+        """Callbacks that erase the secrets of this run's applications from the nodes."""
         self.residue = ResidueCheck()
         self.fault_observers: list[Callable[[Sequence[str]], None]] = []
         """Callbacks that are called with the names of the target nodes just before a fault is injected."""
@@ -247,11 +251,30 @@ class Context:
         if hasattr(self.cluster, "supervision"):
             self.supervision.end()
 
+    def erase_secrets(self) -> None:
+        """Erase the applications' secrets from the nodes, if there are any.
+
+        The cluster is stopped first, because the GCS holds exceptions and pickled code, which may contain them.
+        """
+        erasers, self.secret_erasers = self.secret_erasers, []
+        if not erasers:
+            return
+        try:
+            result = self.cluster.stop_cluster(wait=scale_seconds(STOP_LOCK_TIMEOUT_SECONDS))
+            problem = "" if result.success else result.message
+        except SageError as error:
+            problem = str(error)
+        if problem:
+            logger.warn(f"Ray may still hold the application's secrets: {problem}; take the lab down if it stays up")
+        for erase in erasers:
+            erase()
+
     def detach_lab(self, *, keep_cluster_running: bool = False) -> None:
         """Detach from the lab and close all connections to it.
 
         The lab's original configuration file is restored, unless ``keep_cluster_running`` is true.
         """
+        self.erase_secrets()
         backup, self._config_backup = self._config_backup, None
         if backup and keep_cluster_running:
             backup.leave_to_next_run()

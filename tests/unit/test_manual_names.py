@@ -43,7 +43,7 @@ EXEMPT = {
     # other programs
     *("--device", "--env-file", "--group-add", "--runtime"),
     *("--constraint", "--prefer-binary", "POETRY_HTTP_BASIC_NAME_PASSWORD", "UV_INDEX_NAME_PASSWORD"),
-    *("Cookie", "Given", "Then", "kube_control_plane", "kvm_amd", "sch_netem", "ssh -G", "tags="),
+    *("API_KEY", "Cookie", "Given", "Then", "kube_control_plane", "kvm_amd", "sch_netem", "ssh -G", "tags="),
     # ours, but of another kind than they look, or composed at run time
     *("--only", "fix=", "option", "report", "sage_cluster.on_node.x", "sage_lab.slow_nodes"),
     *("REDIS_HOST", "REDIS_PORT", "REDIS_URL"),

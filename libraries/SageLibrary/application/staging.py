@@ -24,13 +24,21 @@ from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import InconclusiveError, InfraError
 from SageLibrary.application.gcs_watch import GcsMonitor
 from SageLibrary.application.mounting import mount_on_nodes
+from SageLibrary.application.node_secrets import (
+    SECRETS_SCRIPT_NAME,
+    erase_secrets,
+    list_output_patterns,
+    render_secrets_script,
+)
 from SageLibrary.application.packages import install_requirements
 from SageLibrary.application.spec.files import create_archive, log_omitted_files
 from SageLibrary.application.spec.mounts import list_exclude_patterns
+from SageLibrary.application.spec.secrets import Secrets, names_secret
 from SageLibrary.application.spec.sources import SHARED_DIR_ENV_VAR, ApplicationSources
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.context import Context
 from SageLibrary.observers.log_search import LogOffsets
+from SageLibrary.redaction import REDACTION_MARKER
 from SageLibrary.steps.dependencies import get_dependency_environ, restore_dependencies
 from SageLibrary.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
 from SageLibrary.steps.health import await_all_reported_running
@@ -106,9 +114,11 @@ class StagedApplication:
         """Install the application on the nodes.
 
         Raises ApplicationError if its requirements cannot be installed. Raises InconclusiveError if its files
-        cannot be uploaded, and SkipExecution if it needs a shared directory and the nodes have none.
+        cannot be uploaded, and SkipExecution if it needs a shared directory and the nodes have none. Raises
+        ValueError if a secret is unset.
         """
         self._context = context
+        self.secrets = Secrets.load(sources.environment)
         directory_name = f"sage-application-{secrets.token_hex(4)}"
         self._staging_directory = f"/var/tmp/{directory_name}"
         self._shared_directory = f"{os.environ.get(LAB_SHARED_DIR_ENV_VAR) or SHARED_DIRECTORY}/{directory_name}"
@@ -139,13 +149,13 @@ class StagedApplication:
         with ThreadPoolExecutor() as pool:
             list(pool.map(partial(self._copy_to_node, archive), context.lab.nodes))
         self._excludes = list_exclude_patterns(sources.mounts)
-        self.python_command = ""
-        """The command that starts the application's worker processes, if Ray's own would not find the mounts."""
+        self._secrets_script = self._move_secrets_to_script() if self.secrets.values else ""
+        wrappers = [f"bash {self._secrets_script}"] if self._secrets_script else []
         if link_script := mount_on_nodes(context, sources.mounts):
-            for node in context.lab.nodes:
-                encoded_script = base64.b64encode(link_script.encode()).decode()
-                _run_staging_script(node, [RECEIVE_FILE_SCRIPT, self._staging_directory, "link.sh"], encoded_script)
-            self.python_command = f"sh {self._staging_directory}/link.sh {get_driver_python_path(context)}"
+            self._send_script("link.sh", link_script)
+            wrappers.append(f"sh {self._staging_directory}/link.sh")
+        self.python_command = " ".join([*wrappers, get_driver_python_path(context)]) if wrappers else ""
+        """The command that starts the application's worker processes, if they need mounts or secrets."""
         for node in context.lab.nodes[1:]:  # one at a time, because nodes may share a file system
             _run_staging_script(
                 node,
@@ -226,6 +236,7 @@ class StagedApplication:
             "archive": self._archive_path,
             "results": list(result_patterns),
             "environment": self.environment,
+            "secrets_script": self._secrets_script,
             "runtime_env": {"py_executable": self.python_command, "excludes": self._excludes}
             if self.python_command
             else {},
@@ -243,6 +254,24 @@ class StagedApplication:
             *extra_python_files,
         ]
         return Driver(context.lab, get_driver_python_path(context), files, ["launcher.py"], environ)
+
+    def _move_secrets_to_script(self) -> str:
+        """Replace the secret variables with markers, and return the path of the script that sets them on the nodes.
+
+        The script is on their disks, because Ray starts processes on a node as soon as it is back from a power cut.
+        """
+        context, path = self._context, f"{self._staging_directory}/{SECRETS_SCRIPT_NAME}"
+        variables = {name: self.secrets.fill(text) for name, text in self.environment.items() if names_secret(text)}
+        self.environment |= dict.fromkeys(variables, REDACTION_MARKER)
+        patterns = list_output_patterns(context, self._staging_directory, self._shared_directory)
+        context.secret_erasers.append(partial(erase_secrets, context.lab, self.secrets, path, patterns))
+        self._send_script(SECRETS_SCRIPT_NAME, render_secrets_script(variables))
+        return path
+
+    def _send_script(self, name: str, text: str) -> None:
+        encoded_text = base64.b64encode(text.encode()).decode()
+        for node in self._context.lab.nodes:
+            _run_staging_script(node, [RECEIVE_FILE_SCRIPT, self._staging_directory, name], encoded_text)
 
     def _try_make_shared_directory(self) -> bool:
         """Create the shared directory on the head, and return whether every node can write to it."""

@@ -16,6 +16,8 @@ from SageLibrary.application.job_output import ERROR_LENGTH
 from SageLibrary.application.jobs.promise import JobPromise
 from SageLibrary.application.jobs.survival import LONGEST, PATIENCE_SECONDS, SubmittedJob
 from SageLibrary.application.spec.job import Job, problem_of
+from SageLibrary.application.spec.secrets import warn_of_exposed_secrets
+from SageLibrary.application.spec.sources import parse_env_assignments
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY, Moment
@@ -32,6 +34,11 @@ def _build_job(arguments: Mapping[str, Any]) -> Job:
     return Job.from_arguments(**{name: value for name, value in arguments.items() if name not in {"self", "timeout"}})
 
 
+def _check_job(arguments: Mapping[str, Any]) -> Job:
+    warn_of_exposed_secrets(parse_env_assignments(arguments["environment"]))
+    return _build_job(arguments)
+
+
 class OwnJobKeywords(Component):
     """Your own job.
 
@@ -43,7 +50,7 @@ class OwnJobKeywords(Component):
         self._jobs: list[SubmittedJob] = []
 
     @keyword
-    @with_argument_check(_build_job)
+    @with_argument_check(_check_job)
     def submit_job(
         self,
         command: str,

@@ -10,7 +10,9 @@ from robot.api.deco import keyword
 
 from SageLibrary.application.services.request_mix import RequestMix, check_rate
 from SageLibrary.application.services.survival import ServedApplication
+from SageLibrary.application.spec.secrets import warn_of_exposed_secrets
 from SageLibrary.application.spec.service import Service, validate_upgrade_argument
+from SageLibrary.application.spec.sources import parse_env_assignments
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
@@ -33,6 +35,11 @@ def _build_service(arguments: Mapping[str, Any]) -> tuple[Service, RequestMix]:
     return service, RequestMix(arguments, service.sources.path)
 
 
+def _check_service(arguments: Mapping[str, Any]) -> tuple[Service, RequestMix]:
+    warn_of_exposed_secrets(parse_env_assignments(arguments["environment"]))
+    return _build_service(arguments)
+
+
 def _check_fault_and_upgrade_arguments(arguments: Mapping[str, Any]) -> None:
     check_fault_arguments(arguments)
     if arguments["upgrade"]:
@@ -52,7 +59,7 @@ class ServiceKeywords(Component):
         self._services: list[ServedApplication] = []
 
     @keyword
-    @with_argument_check(_build_service)
+    @with_argument_check(_check_service)
     def serve_application(
         self,
         application: str,

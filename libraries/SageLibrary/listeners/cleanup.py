@@ -26,3 +26,7 @@ class CleanupListener:
 
     def end_test(self, _: running.TestCase, __: result.TestCase) -> None:
         self._context.cleanups.close_scope()
+
+    def close(self) -> None:
+        """Erase the applications' secrets from a lab that no suite has torn down."""
+        self._context.erase_secrets()

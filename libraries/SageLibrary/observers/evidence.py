@@ -18,6 +18,7 @@ from sage_results.report.levels import HEALTH_POLL_REGEX
 from SageLibrary.redaction import redact
 
 MAX_EVIDENCE_FILE_BYTES = 500_000
+MAX_PROCESS_LINE_LENGTH = 300
 EVIDENCE_COMMAND_TIMEOUT_SECONDS = 10.0
 TAIL_AWK_PROGRAM = shlex.quote("$0 ~ poll { if (++polls <= 20) print; next } { print; if (++others == 200) exit }")
 LOG_TAIL_COMMAND = (
@@ -28,7 +29,7 @@ LOG_TAIL_COMMAND = (
 Health check lines are counted separately and limited to 20, so that they do not crowd out the other lines.
 """
 COMMAND_BY_EVIDENCE_FILE = {
-    "processes.txt": "ps -eo pid,ppid,user,stat,etimes,rss,args --forest | cut -c 1-300",
+    "processes.txt": "ps -eo pid,ppid,user,stat,etimes,rss,args --forest",
     "network.txt": "ip -brief address; ip route; ip -s link; ss -tanp; nft list ruleset",
     "kernel.txt": "dmesg --ctime | tail -n 100",
     "disk.txt": "df -h / /dev/shm /tmp; ls -laR /tmp | head -n 200",
@@ -73,7 +74,10 @@ def collect(
                 text = result.stdout + result.stderr
             except LabError as error:
                 text = str(error)
-            (directory / node / name).write_bytes(redact(text).encode()[:MAX_EVIDENCE_FILE_BYTES])
+            text = redact(text)  # before any cut, which could leave the beginning of a secret
+            if name == "processes.txt":
+                text = "\n".join(line[:MAX_PROCESS_LINE_LENGTH] for line in text.split("\n"))
+            (directory / node / name).write_bytes(text.encode()[:MAX_EVIDENCE_FILE_BYTES])
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(collect_from_node, [node.name for node in lab.nodes]))

@@ -15,6 +15,7 @@ from sage_lab import Lab
 from sage_results.recording.verdict import ApplicationError, InfraError
 
 PROCESS_CONTROL_SCRIPT = Path(__file__).parent / "on_node/driver_process.py"
+DRIVER_DIRECTORY_PREFIX = "/var/tmp/sage-driver-"
 START_TIMEOUT_SECONDS = 60.0
 REQUEST_TIMEOUT_MARGIN_SECONDS = 30.0
 STDERR_POLL_SECONDS = 5.0
@@ -73,7 +74,7 @@ class Driver:
         self._lab = lab
         self._node = node
         self._python = python
-        self._directory = f"/var/tmp/sage-driver-{secrets.token_hex(4)}"
+        self._directory = f"{DRIVER_DIRECTORY_PREFIX}{secrets.token_hex(4)}"
         request_fields = {
             "files": {file.name: file.read_text(encoding="utf-8") for file in files},
             "argv": [python, *argv],

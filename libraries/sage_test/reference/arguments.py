@@ -25,7 +25,7 @@ ARGUMENT_DESCRIPTIONS = {
     "deadline": "The command's timeout.",
     "down": "How long the link stays down each time.",
     "during": "A sage-cluster operation to run meanwhile, such as 'restart --rolling'.",
-    "environment": "Environment variables in shell syntax: MODE=fast TITLE='two words'.",
+    "environment": "Environment variables in shell syntax: MODE=fast TITLE='two words'; {{env.NAME}} inserts a secret.",
     "event": "An event in the cluster's journal, such as 'repair failed'.",
     "expect": "Text that the output or response must contain. Numbers match as a whole, words from their start.",
     "expect_upgraded": "The value of 'expect' for the version that a row upgrades to.",

@@ -16,6 +16,7 @@ from sage_test.trial.search import RandomFaultSearch
 from sage_test.trial.suite import render_trial_suite
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.spec.job import Job
+from SageLibrary.application.spec.secrets import Secrets, refuse_secret_in
 from SageLibrary.application.spec.service import Service
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.target import Target
@@ -134,6 +135,7 @@ class Trial:
             application = replace(application, requirements=(*application.requirements, f"ray=={release.pin}"))
             definition = _define(application, options)
         variables = dict(assignment.partition("=")[::2] for assignment in options.env)
+        _check_secrets(definition, variables)
         cluster = plan_cluster(options.cluster, variables, definition.manifest, is_service=application.is_service)
         cluster.differences[:0] = release.differences
         if release.has_recoverable_gcs:
@@ -191,6 +193,14 @@ def _define(application: Application, options: TrialOptions) -> Job | Service:
     if application.is_service:
         return Service.from_arguments(application.name, **sources)
     return Job.from_arguments(application.name, status=0, **sources)
+
+
+def _check_secrets(definition: Job | Service, variables: Mapping[str, str]) -> None:
+    """Raise ValueError for a secret that is unset, or that would go into the cluster's configuration."""
+    for group in definition.manifest.groups if definition.manifest else ():
+        for name in group.ray_variables:
+            refuse_secret_in(name, variables.get(name, ""))
+    Secrets.load(definition.sources.environment)
 
 
 def _add_default_request(definition: Job | Service, options: TrialOptions) -> TrialOptions:

@@ -10,7 +10,7 @@ import psutil
 import pytest
 
 from sage_cli.data import get_bundled_path
-from sage_lab import sweep
+from sage_lab import Lab, sweep
 
 pytestmark = pytest.mark.lab
 
@@ -72,6 +72,35 @@ GREEDY = (
 )
 OLD_RAY = "import ray\nray.init(runtime_env={'pip': ['ray==2.49.2']})\nassert ray.__version__ == '2.49.2'"
 ACTORS = "import ray\nA = ray.remote(num_cpus=1)(type('A', (), {}))\nmany = [A.remote() for _ in range(4)]\n"
+SECRET = "made-up-7351"
+USE_SECRET = """
+import os, ray, subprocess, time
+def use_secret():
+    key = os.environ["API_KEY"]
+    print("the key is", key)
+    assert key[::-1] == "1537-pu-edam"
+    assert key not in str(ray.get_runtime_context().runtime_env) + subprocess.getoutput("ps -eww -o args")
+    return key
+"""
+SECRET_JOB = f"""{USE_SECRET}
+ray.init(runtime_env=dict(env_vars=dict(API_KEY=os.environ["API_KEY"])))
+@ray.remote
+def step():
+    key = use_secret()
+    time.sleep(4)
+    return key
+print("the key is", ray.get(step.remote()))
+"""
+SECRET_SERVICE = f"""{USE_SECRET}
+from ray import serve
+@serve.deployment
+class Answer:
+    def __init__(self):
+        self.key = use_secret()
+    def __call__(self, _):
+        return self.key
+app = Answer.bind()
+"""
 CASES = {
     "swallowed errors": (SWALLOWS, "power cut", 1, "but lost 1 call of step"),
     "a rare actor": (RARE_ACTOR, "raylet killed", 1, "Hit: actor Single."),
@@ -96,7 +125,7 @@ CASES = {
 def start(tmp_path):
     started = []
 
-    def start_try(program, fault):
+    def start_try(program, fault, *options):
         (tmp_path / "src").mkdir()
         (tmp_path / "src/mine.py").touch()
         (tmp_path / "app.py").write_text(program)
@@ -106,6 +135,7 @@ def start(tmp_path):
             "app.py",
             "--details",
             *(f"--fault={name}" for name in fault.split(", ") if name),
+            *options,
         ]
         environ = {**os.environ, "SAGE_LAB": LAB}
         started.append(subprocess.Popen(command, cwd=tmp_path, env=environ, stdout=subprocess.PIPE, text=True))
@@ -136,6 +166,25 @@ def test_a_job_whose_task_is_retried_runs_once_for_each_fault(start, tmp_path):
     output = process.communicate(timeout=600)[0]
     assert (process.returncode, "Hit: task step" in output) == (0, True), output
     assert sorted(run.name for run in (tmp_path / "results/try/jobs").iterdir()) == ["001", "002", "003"], output
+
+
+@pytest.mark.parametrize(
+    ("program", "keep", "status"), [(SECRET_JOB, "1", 0), (SECRET_SERVICE, "on-fail", 1)], ids=["job", "service"]
+)
+def test_a_printed_secret_survives_a_power_cut_and_stays_nowhere(start, tmp_path, monkeypatch, program, keep, status):
+    """The only worker loses its power, so the service stalls, and evidence is collected."""
+    monkeypatch.setenv("SHOP_KEY", SECRET)
+    monkeypatch.setenv("KEEP_LAB", keep)
+    process = start(program, "power cut", "--workers=1", "--env=API_KEY={{env.SHOP_KEY}}", "--save=saved.robot")
+    output = process.communicate(timeout=600)[0]
+    assert (process.returncode, "Without Faults" in output, SECRET in output) == (status, False, False), output
+    files = {path: path.read_text(errors="replace") for path in tmp_path.rglob("*") if path.is_file()}
+    assert [path for path, text in files.items() if SECRET in text or "assert key[" in text] == [tmp_path / "app.py"]
+    assert any("the key is [secret]" in text for text in files.values())
+    search = ["sh", "-c", "grep -rlsF -D skip -f - /tmp /var/tmp /home/sage /dev/shm /proc/[0-9]*/environ"]
+    lab = Lab.attach(LAB)
+    assert [node.run(search, user="sage", stdin=SECRET).stdout for node in lab.nodes] == [""] * len(lab.nodes)
+    assert lab.run("worker-1", search, user="sage", stdin=f"the key is {'*' * len(SECRET)}").stdout
 
 
 def test_a_pipe_gets_progress_and_an_interrupted_job_keeps_its_output(start, tmp_path):

@@ -46,6 +46,17 @@ def test_a_command_line_becomes_a_suite_that_passes_lint(tried, tmp_path):
     assert run_module("robocop", "format", "--check", "--no-cache", "r", cwd=tmp_path).returncode == 0
 
 
+@pytest.mark.parametrize("application", ["job.py", "serve.yaml"])
+def test_a_secret_must_be_set_and_stays_out_of_the_suite(tried, tmp_path, monkeypatch, application):
+    words = application + " --env 'API_KEY={{env.SHOP_KEY}}' --save saved.robot"
+    monkeypatch.delenv("SHOP_KEY", raising=False)
+    done = tried(words)
+    assert (done.exit_code, "SHOP_KEY, which is unset" in done.output) == (2, True), done.output
+    monkeypatch.setenv("SHOP_KEY", "made-up-7351")
+    assert tried(words).exit_code == 0
+    assert "environment='API_KEY={{env.SHOP_KEY}}'" in (tmp_path / "saved.robot").read_text()
+
+
 def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
     assert tried("serve.yaml --ask 'GET /a?b=1' --expect 42").exit_code == 0
     suite = running.TestSuite.from_file_system(tmp_path / "results/try/try.robot")

@@ -20,6 +20,7 @@ from SageLibrary.application.components import HEAD_NODE_NAME, TASK_KIND, Placem
 from SageLibrary.application.gcs_watch import GcsMonitor
 from SageLibrary.application.jobs.activity import ActivityMonitor, NodeActivity
 from SageLibrary.application.jobs.losses import OutcomeCounts
+from SageLibrary.application.jobs.masking import mask_content, mask_file
 from SageLibrary.application.jobs.result_files import ResultContent
 from SageLibrary.application.jobs.verdict import JobRun
 from SageLibrary.application.packages import SITE_PACKAGES_DIRECTORY
@@ -92,6 +93,7 @@ class JobRunner:
         self.staged_application = StagedApplication(
             context, job.sources, needs_shared_directory=SHARED_DIR_ENV_VAR in job_definition_text
         )
+        self._secrets = self.staged_application.secrets
         self._saved_states: dict[DependencyServer, str] | None = None
         self._detached_actors: list[list[str]] = []
 
@@ -136,7 +138,7 @@ class JobRunner:
             PlacementHistory.from_events(gcs_events, activity_samples, get_node_names_by_address(context)),
             OutcomeCounts.from_run(result.output + result.errors, gcs_events),
             {
-                pattern: ResultContent.from_files(pattern, files, self._read_parquet)
+                pattern: mask_content(ResultContent.from_files(pattern, files, self._read_parquet), self._secrets)
                 for pattern, files in result.results.items()
             },
             end_time,
@@ -158,10 +160,13 @@ class JobRunner:
             pattern: self.staged_application.expand_variables(pattern) for pattern in self._job.result_file_patterns
         }
         result = driver.stop_and_wait(0, list(expanded_by_original_pattern.values()))
+        mask = self._secrets.mask  # now, because a message may quote only the beginning of a line
         result = replace(
             result,
+            output=mask(result.output),
+            errors=mask(result.errors),
             results={
-                name: result.results[expanded_pattern]
+                name: {mask(path): data for path, data in result.results[expanded_pattern].items()}
                 for name, expanded_pattern in expanded_by_original_pattern.items()
             },
         )
@@ -190,7 +195,10 @@ class JobRunner:
         directory = jobs_directory / f"{len(list(jobs_directory.glob('*'))) + 1:03d}"
         files = {"stdout.txt": result.output.encode(), "stderr.txt": result.errors.encode()}
         for result_files in result.results.values():
-            files |= {f"results/{self._to_relative_result_path(name)}": data for name, data in result_files.items()}
+            files |= {
+                f"results/{self._to_relative_result_path(name)}": mask_file(data, self._secrets, self._read_parquet)
+                for name, data in result_files.items()
+            }
         for name, data in files.items():
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
             (directory / name).write_bytes(data)

@@ -4,6 +4,7 @@ The settings are read from the environment variable SAGE_LAUNCH, a JSON object w
 
 - ``command``: the shell command.
 - ``environment``: the command's environment variables.
+- ``secrets_script``: an optional script that sets the secret ones among them, and then runs its arguments.
 - ``archive``: the zipped working directory. A ``link.sh`` beside it links the mounts into it.
 - ``runtime_env``: further keys for the job's runtime environment.
 - ``ray_directory``: Ray's directory on the node, which is used to find the cluster's raylet.
@@ -91,7 +92,8 @@ def exec_application_command(launch_settings: dict[str, Any]) -> None:
     environ["RAY_OVERRIDE_JOB_RUNTIME_ENV"] = "1"
     os.chdir(directory)
     shell = shutil.which("bash") or "/bin/sh"
-    os.execve(shell, [shell, "-c", launch_settings["command"]], environ)  # noqa: S606 - the user's own command
+    wrapper = [shell, script] if (script := launch_settings.get("secrets_script")) else []
+    os.execve(shell, [*wrapper, shell, "-c", launch_settings["command"]], environ)  # noqa: S606 - the user's own command
 
 
 if __name__ == "__main__":

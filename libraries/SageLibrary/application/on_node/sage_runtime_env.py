@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import json
+import os
 import sys
 from typing import Any
+
+SECRET_MARKER = "[secret]"  # noqa: S105 - it stands in for one
 
 
 def without_packages(runtime_env: dict[str, Any] | None) -> dict[str, Any]:
@@ -12,7 +16,21 @@ def without_packages(runtime_env: dict[str, Any] | None) -> dict[str, Any]:
     Ray must not try to install these packages: they are already installed, and the nodes cannot reach a package index.
     """
     _separate_raylet_messages()
-    return {key: value for key, value in (runtime_env or {}).items() if key not in {"pip", "uv"}}
+    return _protect_secrets({key: value for key, value in (runtime_env or {}).items() if key not in {"pip", "uv"}})
+
+
+def _protect_secrets(runtime_env: dict[str, Any]) -> dict[str, Any]:
+    """Let the script deliver the secrets, even if the driver passes them on in ``env_vars`` or names its own Python."""
+    script, job_config = os.environ.get("SAGE_SECRETS_SCRIPT"), os.environ.get("RAY_JOB_CONFIG_JSON_ENV_VAR")
+    if not script or not job_config:
+        return runtime_env
+    variables = dict(runtime_env.get("env_vars") or {})
+    for name, value in json.loads(job_config)["runtime_env"]["env_vars"].items():
+        if value == SECRET_MARKER and variables.get(name) == os.environ.get(name):
+            variables[name] = SECRET_MARKER
+    if (python := runtime_env.get("py_executable")) and script not in python:
+        runtime_env = {**runtime_env, "py_executable": f"bash {script} {python}"}
+    return {**runtime_env, "env_vars": variables}
 
 
 def _separate_raylet_messages() -> None:

@@ -12,6 +12,7 @@ from sage_cluster.deployment.requirements import is_requirements_file_name
 from sage_cluster.errors import DeploymentError
 from SageLibrary.application.spec.generated import write_files
 from SageLibrary.application.spec.mounts import Mount
+from SageLibrary.application.spec.secrets import VARIABLES_READ_BY_LAB, refuse_secret_in
 from SageLibrary.application.spec.versions import read_declared_requirements
 from SageLibrary.arguments.paths import locate_path
 from SageLibrary.arguments.shell_words import split_shell_words
@@ -82,7 +83,10 @@ def parse_env_assignments(text: str) -> dict[str, str]:
     for position, assignment in enumerate(assignments, start=1):
         if not re.match(r"[A-Za-z_][A-Za-z0-9_]*=", assignment):
             raise ValueError(f"word {position} of the environment is not NAME=value; quote a value that has spaces")
-    return {name: value for name, _, value in (assignment.partition("=") for assignment in assignments)}
+    variables = {name: value for name, _, value in (assignment.partition("=") for assignment in assignments)}
+    for name in VARIABLES_READ_BY_LAB:
+        refuse_secret_in(name, variables.get(name, ""))
+    return variables
 
 
 def locate_working_directory(name: str) -> Path:

@@ -48,7 +48,12 @@ non_repeatable_option = partial(click.option, multiple=True, callback=_reject_re
     metavar="PATH[:TARGET]",
     help="A large file or directory, such as a model, that the nodes see read-only without an upload.",
 )
-@click.option("--env", multiple=True, metavar="NAME=VALUE", help="Set an environment variable for the application.")
+@click.option(
+    "--env",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="Set an environment variable for the application; {{env.NAME}} inserts a secret.",
+)
 @click.option(
     "--expect",
     default="",

@@ -1,0 +1,101 @@
+"""Read the secrets that an application's environment names as ``{{env.NAME}}``. No message includes a value."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Self
+from urllib.parse import unquote
+
+from robot.api import logger
+
+from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
+from SageLibrary.redaction import list_printed_forms, mask_secrets, register_secret
+
+MIN_SECRET_LENGTH = 6
+"""Shorter text occurs by chance, as in a process id, so masking it would change the output that a test checks."""
+VARIABLES_READ_BY_LAB = frozenset({"PATH", "PYTHONPATH", KEEPALIVE_ENV_VAR})
+_PLACEHOLDER_PATTERN = re.compile(r"\{\{ *env\.(\w[\w.-]*) *\}\}")
+_MISTYPED_PLACEHOLDER_PATTERN = re.compile(r"\{\{ *env[^a-z}]|\{ *env\.", re.IGNORECASE)
+_SECRET_NAME_PATTERN = re.compile(
+    r"((api|access|secret|private|license|signing|encryption)_?key|token|secret|pass(word|wd|phrase)|_pass|_pwd)$",
+    re.IGNORECASE,
+)
+_HARMLESS_VALUE_PATTERN = re.compile(r"|[01]|true|false|\$\w+|\$\{\w+\}", re.IGNORECASE)
+_URL_PASSWORD_PATTERN = re.compile(r"://[^/:@\s]*:([^/\s]+)@")
+
+
+@dataclass(frozen=True)
+class Secrets:
+    """An application's secrets, by the name of the controller's variable, and the texts that would reveal them."""
+
+    values: Mapping[str, str] = field(repr=False)
+    printed_forms: frozenset[str] = field(repr=False)
+
+    @classmethod
+    def load(cls, environment: Mapping[str, str]) -> Self:
+        """Read the secrets, and mask them in all later output. Raises ValueError if one is unset or unusable."""
+        values = {
+            source: _read_secret(source, name)
+            for name, text in environment.items()
+            for source in _PLACEHOLDER_PATTERN.findall(text)
+        }
+        parts = {part for value in values.values() for part in _list_revealing_parts(value)}
+        for part in parts:
+            register_secret(part)
+        return cls(values, frozenset(form for part in parts for form in list_printed_forms(part)))
+
+    def fill(self, text: str) -> str:
+        return _PLACEHOLDER_PATTERN.sub(lambda match: self.values[match[1]], text)
+
+    def mask(self, text: str) -> str:
+        return mask_secrets(text, self.printed_forms)
+
+
+def names_secret(text: str) -> bool:
+    return bool(_PLACEHOLDER_PATTERN.search(text))
+
+
+def refuse_secret_in(name: str, text: str) -> None:
+    """Raise ValueError if a variable that configures the nodes names a secret."""
+    if names_secret(text):
+        raise ValueError(f"{name} configures the nodes, so it cannot be a secret; write its value itself")
+
+
+def warn_of_exposed_secrets(environment: Mapping[str, str]) -> None:
+    """Warn of each value that looks like a literal secret, or like a mistyped placeholder."""
+    for name, text in environment.items():
+        assignment = f"{name}={{{{env.{name}}}}}"
+        passwords = [text] if _SECRET_NAME_PATTERN.search(name) else _URL_PASSWORD_PATTERN.findall(text)
+        if _MISTYPED_PLACEHOLDER_PATTERN.search(_PLACEHOLDER_PATTERN.sub("", text)):
+            logger.warn(f"the braces in {name} reach the application as they are; write a secret as {assignment}")
+        elif any(not names_secret(one) and not _HARMLESS_VALUE_PATTERN.fullmatch(one) for one in passwords):
+            logger.warn(
+                f"{name} looks like a secret, and its value is not hidden in the suite, the results or command lines; "
+                f"export it, and write {assignment}"
+            )
+
+
+def _read_secret(source: str, name: str) -> str:
+    value = os.environ.get(source, "")
+    if not value.strip():
+        raise ValueError(
+            f"the application's {name} needs the environment variable {source}, which is unset or empty; export it"
+        )
+    if len(value.strip()) < MIN_SECRET_LENGTH:
+        raise ValueError(
+            f"the environment variable {source} has fewer than {MIN_SECRET_LENGTH} characters, too few to be masked; "
+            f"choose a longer secret, or write the value itself in {name}"
+        )
+    if value.encode(errors="replace").decode() != value:
+        raise ValueError(f"the environment variable {source} is not UTF-8 text; encode it, for example as base64")
+    return value
+
+
+def _list_revealing_parts(value: str) -> set[str]:
+    """Return a secret, and the parts of it that get printed alone. Ray puts a prefix before each line of a task."""
+    passwords = _URL_PASSWORD_PATTERN.findall(value)
+    parts = (value, *value.splitlines(), re.sub(r"^(Bearer|Basic) +", "", value), *passwords, *map(unquote, passwords))
+    return {part.strip() for part in parts if len(part.strip()) >= MIN_SECRET_LENGTH}
