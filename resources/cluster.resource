@@ -31,9 +31,10 @@ Bring The Lab Up With A Running Cluster
     [Documentation]    Runs `Bring The Lab Up` and starts the cluster with its supervisor.
     ...
     ...    ``settings`` are configuration keys for the whole suite. A node counts as stable after two seconds, so its
-    ...    repairs in one test do not count in the next. Fails unless all nodes run.
-    ...    | Bring The Lab Up With A Running Cluster | head.num_cpus=0 |
-    [Arguments]    ${lean}=False    ${shared: bool}=False    &{settings}
+    ...    repairs in one test do not count in the next. ``requirements`` are installed as by `Install Requirements`,
+    ...    but before Ray starts, which saves a restart. Fails unless all nodes run.
+    ...    | Bring The Lab Up With A Running Cluster | requirements=ray[serve] | head.num_cpus=0 |
+    [Arguments]    ${lean}=False    ${shared: bool}=False    ${requirements}=${EMPTY}    &{settings}
     Bring The Lab Up    lean=${lean}    shared=${shared}
     # A cluster from the previous suite does not have these settings.
     IF    $shared and $settings    Ensure The Cluster Is Stopped
@@ -43,6 +44,7 @@ Bring The Lab Up With A Running Cluster
         Configure    ${key}    ${value}
     END
     Save The Configuration
+    IF    $requirements    Install Requirements    ${requirements}
     The Cluster Is Running
     Supervisor Should See All Nodes Running
 

@@ -33,6 +33,7 @@ from SageLibrary.observers.timeline import Timeline
 from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED, randomize_config
 from SageLibrary.stress.search_space import SupportsFaultSearch
 from SageLibrary.waiting import scale_seconds, set_slowdown
+from SageLibrary.warm_lab import WarmLab
 from SageLibrary.wheels import start_host_namespace_thread
 
 STOP_LOCK_TIMEOUT_SECONDS = 60.0
@@ -50,6 +51,8 @@ class Context:
         """The messages of the tests that failed in this run."""
         self.owns_lab = True
         """True if this test run created the lab and is therefore responsible for removing it."""
+        self.warm: WarmLab | None = None
+        """The lab's state, if this run keeps the lab warm."""
         self.lab_description = ""
         """A line of text with the lab's name, provider, acceleration, kernel, Ray version and nodes."""
         self.lab_environment: dict[str, str] = {}
@@ -164,7 +167,10 @@ class Context:
         logger.info(f"lab {self.lab_description}", also_console=True)
         self._config_backup = ConfigBackup(lab.config_path)
         self._cluster = create_cluster_manager(lab.config_path, self.timeline.record_node_state)
-        randomize_config(self._cluster.config, config_seed)
+        if self.warm:
+            randomize_config(self._cluster.config, config_seed or self.warm.record.seed, is_warm=True)
+        else:
+            randomize_config(self._cluster.config, config_seed)
         if max_workers is not None:
             for host, port in self._cluster.config.get_workers_ssh_hosts()[max_workers:]:
                 self._cluster.config.remove_worker_ssh_host(host, port)
@@ -287,7 +293,7 @@ class Context:
                 monitor.stop()
         if self._lab:
             self._lab.disconnect()
-        self._lab = self._cluster = self._ray_node_monitor = self._stall_monitor = None
+        self._lab = self._cluster = self._ray_node_monitor = self._stall_monitor = self.warm = None
         set_slowdown(1.0)
 
     def _skip_unless_manager_has(self, attribute_name: str) -> None:

@@ -15,12 +15,13 @@ from collections.abc import Mapping, Sequence
 KEEP_LAB_ENV_VAR = "KEEP_LAB"
 PAUSE_ON_FAIL_ENV_VAR = "PAUSE_ON_FAIL"
 """The environment variable that makes a test run pause at a failed step. See `SageLibrary.listeners.pause`."""
-KEEP_ALWAYS, KEEP_ON_FAILURE = "always", "on-fail"
+KEEP_ALWAYS, KEEP_ON_FAILURE, KEEP_WARM = "always", "on-fail", "warm"
 KEEP_MODES_BY_ENV_VALUE = {
     "1": KEEP_ALWAYS,
     "yes": KEEP_ALWAYS,
     "true": KEEP_ALWAYS,
     KEEP_ON_FAILURE: KEEP_ON_FAILURE,
+    KEEP_WARM: KEEP_WARM,
     "": "",
     "0": "",
     "no": "",
@@ -29,18 +30,20 @@ KEEP_MODES_BY_ENV_VALUE = {
 
 
 def read_keep_lab_mode() -> str:
-    """Return when to keep the lab: "always", "on-fail" or "" (never). Raises ValueError if KEEP_LAB is invalid."""
+    """Return when to keep the lab: "always", "on-fail", "warm" or "" (never). Raises ValueError for other values."""
     value = os.environ.get(KEEP_LAB_ENV_VAR, "")
     if value.lower() not in KEEP_MODES_BY_ENV_VALUE:
         raise ValueError(
-            f"{KEEP_LAB_ENV_VAR} was '{value}', should be 1 (keep it) or {KEEP_ON_FAILURE} (keep it when a test failed)"
+            f"{KEEP_LAB_ENV_VAR} was '{value}', should be 1 (keep it), {KEEP_WARM} (keep Ray running too) "
+            f"or {KEEP_ON_FAILURE} (keep it when a test failed)"
         )
     return KEEP_MODES_BY_ENV_VALUE[value.lower()]
 
 
 def should_keep_lab(*, has_failed_tests: bool) -> bool:
     """Return whether the lab should stay up after the test run. Raises ValueError if KEEP_LAB is invalid."""
-    return read_keep_lab_mode() == KEEP_ALWAYS or (has_failed_tests and read_keep_lab_mode() == KEEP_ON_FAILURE)
+    mode = read_keep_lab_mode()
+    return mode in {KEEP_ALWAYS, KEEP_WARM} or (has_failed_tests and mode == KEEP_ON_FAILURE)
 
 
 def should_pause_on_failure() -> bool:

@@ -12,6 +12,7 @@ from robot.api import logger
 
 from sage_cluster import ClusterManager, ConfigManager, SageError
 from sage_lab import Lab, LabError
+from sage_lab.expiry import cancel_expiry
 from sage_lab.faults import heal_all
 
 BACKUP_FILE_NAME = "before-run.yaml"
@@ -60,6 +61,7 @@ def recover_lab(lab: Lab) -> None:
     with backup_path.open("r+b") as backup:
         if not _try_lock(backup):
             return
+        cancel_expiry(lab.directory)  # a pytest session may use a warm lab, and does not claim it
         left_path = shutil.copy(lab.config_path, lab.config_path.with_name(LEFT_CONFIG_FILE_NAME))
         logger.warn(
             f"an earlier test run did not clean up the lab {lab.name}: healing its faults, stopping its cluster and "

@@ -14,6 +14,7 @@ from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
 from SageLibrary.application.jobs.promise import ApplicationPromise, JobPromise
+from SageLibrary.application.keeping import prepare_for_keyword
 from SageLibrary.arguments.checks import KeywordCall, check_arguments
 from SageLibrary.arguments.event import EventNode
 from SageLibrary.arguments.faults import Faults
@@ -179,6 +180,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
             check_arguments(self._keywords_by_normalised_name[normalise_name(name)], args, kwargs or {})
             if self.context.has_lab:
                 need_nodes(self.context.lab, [*self.context.expected_nodes, SPARE], [*args, *(kwargs or {}).values()])
+                prepare_for_keyword(self.context, self._keywords_by_normalised_name[normalise_name(name)].__name__)
             return super().run_keyword(name, args, kwargs)
         except Exception as error:
             self.context.timeline.mark_failed_since(start_time)

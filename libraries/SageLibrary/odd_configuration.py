@@ -30,16 +30,17 @@ No configuration key sets this option, and it is visible in the raylet's command
 """
 
 
-def randomize_config(config: ConfigManager, requested_seed: str = "") -> None:
+def randomize_config(config: ConfigManager, requested_seed: str = "", *, is_warm: bool = False) -> None:
     """Set random ports, directories and sizes in the configuration.
 
     Pass the seed of an earlier run as ``requested_seed`` to repeat that run's settings. The special seed "documented"
-    leaves the configuration unchanged. By default, a new seed is generated.
+    leaves the configuration unchanged. By default, a new seed is generated. ``is_warm`` says that the caller has the
+    configuration of any running cluster.
     """
     if (
         requested_seed == NO_RANDOMIZATION_SEED
         or config.get("head.head_port") in RANDOM_PORT_RANGE
-        or Membership(config.path).read_wanted_nodes()
+        or (not is_warm and Membership(config.path).read_wanted_nodes())
     ):
         return  # the cluster may already be running, and new directories would hide it from the manager
     seed = int(requested_seed) if requested_seed else secrets.randbelow(10_000)

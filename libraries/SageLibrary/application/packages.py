@@ -6,6 +6,7 @@ import hashlib
 import os
 import re
 from collections.abc import Sequence
+from typing import cast
 
 from robot.api import logger
 
@@ -31,7 +32,9 @@ from SageLibrary.application.spec.versions import (
 from SageLibrary.blame import make_operation_error
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import CLUSTER_LOCK_TIMEOUT_SECONDS
+from SageLibrary.steps.warm_cluster import stop_warm_cluster, take_over_warm_cluster
 from SageLibrary.waiting import scale_seconds
+from SageLibrary.warm_lab import WarmLab, announce
 
 REQUIREMENTS_KEY = "deploy.requirements"
 APPLICATION_PACKAGES_DIRECTORY = "~/.sage/applications"
@@ -53,6 +56,13 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     If there are new packages, a running cluster is restarted. Raises ApplicationError if pip cannot resolve the
     requirements.
     """
+    take_over_warm_cluster(context)
+    if warm := context.warm:
+        warm.has_application = True
+        if warm.own_package_settings:
+            configured = cast("Sequence[str]", warm.own_package_settings[REQUIREMENTS_KEY] or ())
+            _replace_kept_packages(context, warm, list(dict.fromkeys([*configured, *requirements])))
+            return
     configured_requirements = list(context.cluster.config.get(REQUIREMENTS_KEY) or ())
     already_requested = context.requested_packages.get(tuple(configured_requirements), configured_requirements)
     all_requirements = list(dict.fromkeys([*already_requested, *requirements]))
@@ -60,6 +70,37 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
         not all_requirements or context.cluster.config.get("head.sage_home") == APPLICATION_PACKAGES_DIRECTORY
     ):
         return
+    _install(context, all_requirements)
+
+
+def digest_requirements(entries: Sequence[str]) -> str:
+    """Return a digest of the requirements, or an empty string if the same text could mean other packages."""
+    requirements = read_declared_requirements(entries)
+    lines = (*requirements.specifiers, *requirements.constraints, *requirements.options)
+    if requirements.projects or requirements.sources or any("@" in line or "--find-links" in line for line in lines):
+        return ""
+    variables = sorted(item for item in os.environ.items() if item[0].startswith(("PIP_", "UV_")))
+    return hashlib.sha256(repr((list(entries), requirements, variables)).encode()).hexdigest()
+
+
+def _replace_kept_packages(context: Context, warm: WarmLab, requirements: list[str]) -> None:
+    """Give a kept cluster exactly these requirements, so that no package of an earlier run hides a missing one."""
+    kept_requirements = tuple(context.cluster.config.get(REQUIREMENTS_KEY) or ())
+    if not requirements:
+        if kept_requirements:
+            stop_warm_cluster(context, "the requirements have changed")
+    elif warm.record.packages and warm.record.packages == digest_requirements(requirements):
+        context.allow_disk_growth()
+        context.requested_packages[kept_requirements] = requirements
+    else:
+        _install(context, requirements)
+    warm.own_package_settings = None
+
+
+def _install(context: Context, all_requirements: list[str]) -> None:
+    configured_requirements = list(context.cluster.config.get(REQUIREMENTS_KEY) or ())
+    if context.warm:
+        context.warm.record.packages = ""
     old_sage_home_settings = {key: context.cluster.config.get(key) for key in ("head.sage_home", "worker.sage_home")}
     old_replaceable_packages = context.cluster.config.get(REPLACEABLE_PACKAGES_KEY) or None
     logger.info(f"{KEYWORD_PROGRESS_PREFIX}installing the requirements")
@@ -97,6 +138,8 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
         )
         raise
     context.requested_packages[tuple(context.cluster.config.get(REQUIREMENTS_KEY))] = all_requirements
+    if context.warm:
+        context.warm.record.packages = digest_requirements(all_requirements)
 
 
 def _adapt_to_ray_release(requirements: Requirements, release: str) -> Requirements:
@@ -201,9 +244,13 @@ def make_requirements_error(problem: str, python_version: str) -> ApplicationErr
 
 
 def _deploy_packages_and_restart_cluster(context: Context) -> None:
-    """Deploy the packages. If the cluster is running, restart it: Ray sees new packages only after a restart."""
+    """Deploy the packages. Restart a running cluster that has others: Ray sees new packages only after a restart."""
     result = context.deployment.deploy(wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS))
-    if result.success and context.cluster.status_cluster().head_running:
+    needs_restart = any(node.details.get("restart_needed", True) for node in result.nodes)
+    if result.success and needs_restart and context.cluster.status_cluster().head_running:
+        if context.warm:
+            context.warm.record.serve = ""
+            announce("warm lab: restarting Ray, because the requirements have changed")
         result = context.cluster.restart_cluster(wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS))
     if not result.success:
         raise make_operation_error(f"'{result.operation}' failed:\n{result.message}", result)

@@ -71,8 +71,8 @@ class ApplicationKeywords(Component):
     def install_requirements(self, *requirements: str) -> None:
         """Installs Python packages, named directly or in requirements files, on every node until the suite ends.
 
-        The packages and their dependencies are downloaded and cached on this machine. A running cluster is restarted.
-        Fails if the packages cannot be resolved, or if they conflict with the Ray version on the nodes.
+        The packages and their dependencies are downloaded and cached on this machine. New ones restart a running
+        cluster. Fails if the packages cannot be resolved, or if they conflict with the Ray version on the nodes.
 
         | Install Requirements | etl/requirements.txt | ray[serve] |
         """
@@ -164,6 +164,8 @@ class ApplicationKeywords(Component):
 
         | Metric Should Be | ray_serve_num_http_requests_total{route="/price"} | at least 10 | within=30 s |
         """
+        if self.context.warm and self.context.warm.has_reused_serve and str(metric).startswith("ray_serve_"):
+            logger.warn(f"Serve was kept warm, so {metric} may count earlier services too; check it without KEEP_LAB")
         nodes, cluster = self._find_running_nodes(target), self.context.cluster
         token = cluster.head.token() if cluster.config.get("cluster.auth_token_path") else ""
 

@@ -12,7 +12,9 @@ from robot.libraries.BuiltIn import BuiltIn
 from sage_cluster import SageError
 from sage_lab import Capability
 from sage_lab.model import list_topology_nodes
-from SageLibrary import keep_lab, lab_choice, lean_ray
+from SageLibrary import keep_lab, lab_choice, lean_ray, warm_lab
+from SageLibrary.application.keeping import keep_cluster, leave_warm_lab
+from SageLibrary.application.leftovers import list_own_files
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
@@ -82,7 +84,7 @@ class LabKeywords(Component):
         if not self.context.has_lab:
             workers = workers or int(BuiltIn().get_variable_value("${WORKER COUNT}", DEFAULT_WORKER_COUNT))
             topology = lab_choice.choose_topology(workers)
-            lab, self.context.owns_lab = lab_choice.attach_or_build_lab(topology)
+            lab, self.context.owns_lab, self.context.warm = warm_lab.open_lab(topology)
             self.context.expected_nodes = [node.name for node in list_topology_nodes(topology)]
             uses_existing_machines = lab.provider == "static"
             if uses_existing_machines:
@@ -95,13 +97,17 @@ class LabKeywords(Component):
                 str(BuiltIn().get_variable_value("${RAY ENVIRONMENT}", "")),
                 None if uses_existing_machines else topology.workers,
             )
+            if (warm := self.context.warm) and not warm.record.own_files:
+                warm.record.own_files = list_own_files(self.context)
         previous_config = self.context.lab.config_path.read_bytes() if self._is_cluster_left_running else None
         self.context.restore_initial_configuration()
         is_own_manager = hasattr(self.context.cluster, "operations")  # other managers know neither option
         if lean and is_own_manager and not _is_full_ray_requested():
             self._make_ray_lean()
         self._sharing_suite = (
-            (self._active_suite_count, len(self.context.failures)) if shared and is_own_manager else None
+            (self._active_suite_count, len(self.context.failures))
+            if shared and is_own_manager and not self.context.warm
+            else None
         )
         self._is_cluster_left_running = False
         if previous_config and not (shared and can_take_over_cluster(self.context)):
@@ -117,7 +123,8 @@ class LabKeywords(Component):
 
         The lab stays up if an outer suite still uses it, if this run did not build it, or if the environment has
         ``KEEP_LAB=1``. ``KEEP_LAB=on-fail`` keeps the lab only if a test failed. In that case the supervisor is stopped
-        and the cluster is left running, so that you can inspect the failure.
+        and the cluster is left running, so that you can inspect the failure. ``KEEP_LAB=warm`` removes only the
+        applications, and keeps the packages, Ray and Serve for the next run; see ``docs/try.md``.
 
         Fails if the lab cannot be removed. If the cluster cannot be stopped, only a warning is logged.
 
@@ -139,10 +146,12 @@ class LabKeywords(Component):
             self.context.cleanups.close_scope()
             if self._is_cluster_left_running:
                 self.context.stop_supervisor()
-            else:
+            elif not (self.context.warm and self.context.has_lab and keep_cluster(self.context, self.context.warm)):
                 self._stop_cluster()
         finally:
-            if self._active_suite_count <= 0 and self.context.has_lab:
+            if self._active_suite_count <= 0 and self.context.has_lab and self.context.warm:
+                leave_warm_lab(self.context, self.context.warm)
+            elif self._active_suite_count <= 0 and self.context.has_lab:
                 lab = self.context.lab
                 self.context.detach_lab()
                 if not self.context.owns_lab:

@@ -38,6 +38,8 @@ class OperationVerifier:
 
     def record_state_before_operation(self) -> None:
         """Record the state of the nodes before an operation. The previous snapshot is reused if it is still valid."""
+        if (warm := self._context.warm) and (warm.record.config or warm.own_package_settings):
+            return  # the keyword may first stop the kept cluster, so the state before its operation is unknown
         if self._snapshot is None:
             self._take_snapshot()
         self._nodes_meant_to_run = Membership(self._context.cluster.config.path).read_wanted_nodes()

@@ -9,6 +9,7 @@ from robot.api import logger
 from sage_cluster import OperationResult
 from SageLibrary.blame import make_operation_error
 from SageLibrary.context import Context
+from SageLibrary.steps.warm_cluster import take_over_warm_cluster
 
 
 def store_result(context: Context, result: OperationResult) -> OperationResult:
@@ -20,6 +21,7 @@ def store_result(context: Context, result: OperationResult) -> OperationResult:
 
 def ensure_cluster_running(context: Context) -> None:
     """Start all nodes that are not running. Raises AssertionError if the start fails."""
+    take_over_warm_cluster(context)
     if not context.is_supervised and context.cluster.status_cluster().healthy:
         return
     result = store_result(context, context.cluster.start_cluster())

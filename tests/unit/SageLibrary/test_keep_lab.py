@@ -26,6 +26,7 @@ NODES = ["head", "worker-1", "worker-11"]
     [
         ("1", keep_lab.KEEP_ALWAYS),
         ("yes", keep_lab.KEEP_ALWAYS),
+        ("warm", keep_lab.KEEP_WARM),
         ("On-Fail", keep_lab.KEEP_ON_FAILURE),
         ("", ""),
         ("0", ""),
@@ -70,7 +71,7 @@ def test_a_lab_that_stays_is_named_in_the_command_that_ends_it(monkeypatch: pyte
     cluster = SimpleNamespace(stop_cluster=lambda **_: SimpleNamespace(success=True))
     lab = SimpleNamespace(name="lab-x-1")
     context = SimpleNamespace(
-        has_lab=True, owns_lab=True, lab=lab, cluster=cluster, failures=[], detach_lab=lambda: None
+        has_lab=True, owns_lab=True, lab=lab, cluster=cluster, failures=[], warm=None, detach_lab=lambda: None
     )
     context.cleanups = CleanupStack()
     LabKeywords(cast("Context", context)).tear_down_the_lab()

@@ -23,6 +23,7 @@ from SageLibrary.application.jobs.losses import OutcomeCounts
 from SageLibrary.application.jobs.masking import mask_content, mask_file
 from SageLibrary.application.jobs.result_files import ResultContent
 from SageLibrary.application.jobs.verdict import JobRun
+from SageLibrary.application.leftovers import claim_idle_serve, is_gcs_running
 from SageLibrary.application.packages import SITE_PACKAGES_DIRECTORY
 from SageLibrary.application.spec.job import Job
 from SageLibrary.application.spec.sources import SHARED_DIR_ENV_VAR
@@ -96,6 +97,7 @@ class JobRunner:
         self._secrets = self.staged_application.secrets
         self._saved_states: dict[DependencyServer, str] | None = None
         self._detached_actors: list[list[str]] = []
+        context.cleanups.add(self._kill_detached_actors)
 
     def run(self, on_started: Callable[[RunningJob], object], timeout_seconds: float) -> JobRun:
         """Start the job, call ``on_started``, and then wait up to ``timeout_seconds`` for the job to end.
@@ -104,6 +106,7 @@ class JobRunner:
         """
         context = self._context
         ensure_cluster_ready(context)
+        claim_idle_serve(context)
         self._reset_state()
         preexisting_pids_by_node = {
             node.name: set(find_application_processes(node)) for node in list_cluster_nodes(context)
@@ -145,10 +148,13 @@ class JobRunner:
             self.staged_application.count_shared_files(),
         )
 
+    def _kill_detached_actors(self) -> None:
+        if self._detached_actors and is_gcs_running(self._context):
+            kill_named_actors(self._context, self._detached_actors)
+
     def _reset_state(self) -> None:
         """Undo what earlier runs have stored, so that their work cannot pass for that of the next run."""
-        if self._detached_actors:
-            kill_named_actors(self._context, self._detached_actors)
+        self._kill_detached_actors()
         if self._saved_states is None:
             self._saved_states = {server: server.save_state() for server in self._context.dependencies.values()}
             return

@@ -1,10 +1,13 @@
 """Deploy a Ray Serve application, and print each change of its status as a line of JSON.
 
-Usage: sage_serve_driver.py [SCRIPT ARGUMENT... | IMPORT_PATH | --watch]
+Usage: sage_serve_driver.py [SCRIPT ARGUMENT... | IMPORT_PATH | --watch | --reusable]
 
 Without arguments, the config in SAGE_SERVE_CONFIG is deployed. This driver also watches its own directory for two
 control files. If ``enough`` appears, it shuts Serve down. If ``upgrade.json`` appears, it deploys the config in that
 file. With ``--watch``, nothing is deployed: the driver follows an application that has outlived an earlier driver.
+
+``--reusable`` deploys the config on a Serve that later applications can use. If ``keep-serve`` appears before
+``enough``, only the applications are deleted.
 """
 
 from __future__ import annotations
@@ -28,6 +31,8 @@ STATUS_POLL_INTERVAL_SECONDS = 0.5 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
 WAIT_FOR_NEXT_DEPLOY_SECONDS = 3.0
 """How long to wait for another ``serve.run`` call before assuming that a script has finished deploying."""
 DRIVER_DIRECTORY = Path(__file__).absolute().parent
+SERVE_KEPT_STATUS = 75
+"""The exit status that says that Serve still runs, and has no application."""
 
 
 def extract_serve_status(details: dict[str, Any]) -> dict[str, Any]:
@@ -109,14 +114,26 @@ class ServeRunner:
             self.shut_down_and_exit()
 
     def shut_down_and_exit(self) -> None:
+        status = 0
         try:
             if sys.exc_info()[0]:
                 traceback.print_exc()
-            if importlib.import_module("ray").is_initialized():
+            if (DRIVER_DIRECTORY / "keep-serve").exists() and self.ready_at < math.inf:
+                self._delete_applications()
+                status = SERVE_KEPT_STATUS
+            elif importlib.import_module("ray").is_initialized():
                 self._original_serve_shutdown()
         finally:
             sys.stderr.flush()
-            os._exit(0)  # the script may never return
+            os._exit(status)  # the script may never return
+
+    def _delete_applications(self) -> None:
+        """Empty Serve, including its stored config. The caller of this driver limits the wait."""
+        client = self._serve.context._get_global_client()
+        client.deploy_apps(importlib.import_module("ray.serve.schema").ServeDeploySchema(applications=[]))
+        client.delete_all_apps(blocking=False)
+        while client.get_serve_details()["applications"]:
+            time.sleep(STATUS_POLL_INTERVAL_SECONDS / 5)
 
     def _upgrade_if_requested(self) -> None:
         """Deploy the config in ``upgrade.json`` if that file has appeared.
@@ -185,6 +202,9 @@ def main(argv: list[str]) -> None:
     status_thread.start()
     try:
         if not argv:
+            runner.deploy_from_config(config)
+        elif argv == ["--reusable"]:
+            os.chdir(DRIVER_DIRECTORY)  # Ray puts this directory on the path of all of Serve's future replicas
             runner.deploy_from_config(config)
         elif argv == ["--watch"]:
             runner.connect()

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import time
 from collections import Counter, defaultdict
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import timedelta
 
 from robot.api import logger
@@ -14,13 +16,15 @@ from sage_cli.waiting import Deadline, poll, wait_while
 from sage_results.recording.events import Event, parse_events
 from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
-from sage_results.recording.verdict import ApplicationError, DeadlineError, InconclusiveError
+from sage_results.recording.verdict import ApplicationError, DeadlineError, InconclusiveError, InfraError
 from SageLibrary.application.advice import RunConditions, get_error_advice
 from SageLibrary.application.components import (
     Placement,
     PlacementHistory,
 )
 from SageLibrary.application.gcs_watch import GcsMonitor
+from SageLibrary.application.leftovers import claim_idle_serve, clear_ray, is_gcs_running
+from SageLibrary.application.on_node.sage_serve_driver import SERVE_KEPT_STATUS
 from SageLibrary.application.packages import REQUIREMENTS_KEY
 from SageLibrary.application.services.access_log import strip_successful_requests
 from SageLibrary.application.services.probe import Endpoint
@@ -56,8 +60,23 @@ REPLICA_RECOVERY_TIMEOUT_SECONDS = 120.0
 """How long to wait for lost replicas to be replaced, unless the test sets a longer limit."""
 SHUTDOWN_TIMEOUT_SECONDS = 45.0
 FIRST_RESPONSE_TIMEOUT_SECONDS = 10.0
+FIRST_ANSWER_MESSAGE = "the service gives the expected answers"
 POLL_SECONDS = 1.0
 MAX_ERROR_MESSAGE_LINES = 12
+
+
+def digest_serve_settings(service: Service) -> str:
+    """Return a digest of the settings that Serve reads only at its start, or an empty string if it cannot be kept.
+
+    A Serve that a program starts inherits that program's code and environment, and gRPC or tracing options make it
+    import the application's modules.
+    """
+    settings = {key: value for key, value in service.config.items() if key != "applications"}
+    imports_code = (settings.get("grpc_options") or {}).get("grpc_servicer_functions") or settings.get("tracing_config")
+    if service.program or imports_code:
+        return ""
+    variables = {name: value for name, value in service.sources.environment.items() if name.startswith("RAY_")}
+    return hashlib.sha256(json.dumps([settings, variables], sort_keys=True, default=str).encode()).hexdigest()
 
 
 class ServiceDeployment:
@@ -73,6 +92,10 @@ class ServiceDeployment:
         )
         self._driver: Driver | None = None
         self._driver_progress = ProgramProgress(is_running=False, output="", errors="")
+        self._serve_digest = digest_serve_settings(service) if context.warm else ""
+        """Empty unless Serve is to outlive this service."""
+        self._driver_arguments = "--reusable" if self._serve_digest else service.program
+        self._may_have_actors = False
         self.is_upgraded = False
         self._multi_node_deployments: set[str] = set()
         """The deployments that began with replicas on several nodes."""
@@ -85,17 +108,27 @@ class ServiceDeployment:
         return self._driver_progress.is_running
 
     def shut_down(self) -> None:
-        """Shut the service down if it is running."""
+        """Shut the service down if it is running, and end its detached actors and placement groups."""
+        if self._driver and self._serve_digest:
+            with suppress(InfraError):  # without the file, Serve ends too
+                self._driver.write_file("keep-serve", "")
+        if self._stop_driver() == SERVE_KEPT_STATUS and self._context.warm:
+            self._context.warm.record.serve = self._serve_digest
+        if self._may_have_actors:
+            self._may_have_actors = False
+            clear_ray(self._context, "services")
+
+    def _stop_driver(self) -> int | None:
+        """Stop the driver, which deletes the application. Return its exit status, if it has one."""
         driver, self._driver = self._driver, None
-        if driver:
-            driver.stop_and_wait(scale_seconds(SHUTDOWN_TIMEOUT_SECONDS))
+        return driver.stop_and_wait(scale_seconds(SHUTDOWN_TIMEOUT_SECONDS)).status if driver else None
 
     def prepare_upgrade(self, version: str) -> Upgrade:
         config = self._context.cluster.config
         old_requirements = config.get(REQUIREMENTS_KEY)
         upgrade = Upgrade(self._context, self._service.load_next_version(version), self.staged_application)
-        if config.get(REQUIREMENTS_KEY) != old_requirements:  # the cluster was restarted
-            self.shut_down()
+        if config.get(REQUIREMENTS_KEY) != old_requirements:  # the cluster may have been restarted
+            self._stop_driver()
         return upgrade
 
     def start_upgrade(self, upgrade: Upgrade) -> Event:
@@ -152,11 +185,16 @@ class ServiceDeployment:
 
     def deploy(self) -> None:
         """Deploy the service, and wait for its first correct answers. Raises ApplicationError or InconclusiveError."""
-        self.shut_down()
-        ensure_cluster_ready(self._context)
-        self.is_upgraded = False
+        self._stop_driver()
+        lacks_only_supervisor = self._is_on_kept_cluster()
+        if not lacks_only_supervisor:
+            ensure_cluster_ready(self._context)
+        claim_idle_serve(self._context, self._serve_digest)
+        self.is_upgraded, self._may_have_actors = False, True
         logger.info(f"{KEYWORD_PROGRESS_PREFIX}deploying the service")
-        self._start_driver(self._service.program)
+        self._start_driver(self._driver_arguments)
+        if lacks_only_supervisor:  # it starts while the driver imports Ray
+            ensure_cluster_ready(self._context)
         gcs_monitor = start_gcs_monitor(self._context, include_existing_jobs=True)
         try:
             if not self.await_replicas(self._deploy_timeout_seconds, gcs_monitor):
@@ -173,6 +211,7 @@ class ServiceDeployment:
                 raise ApplicationError(
                     append_advice(message, "check the request in ask= and body=, and its answer in expect=")
                 )
+            logger.info(FIRST_ANSWER_MESSAGE)
         finally:
             gcs_monitor.stop()
             self.record_output_in_timeline()
@@ -180,16 +219,23 @@ class ServiceDeployment:
             name for name, nodes in self.count_replicas_by_deployment().items() if len(nodes) > 1
         }
 
+    def _is_on_kept_cluster(self) -> bool:
+        """Return whether Ray and Serve still run from the last run, which has stopped their supervisor."""
+        context = self._context
+        has_idle_serve = bool(context.warm and context.warm.record.serve)
+        lacks_supervisor = has_idle_serve and context.is_supervised and not context.supervision.is_running()
+        return lacks_supervisor and is_gcs_running(context)
+
     def resume_after_head_loss(self) -> bool:
         """Follow the service again once the head is back. Return whether it had to be deployed anew.
 
         A recoverable GCS still has the service. Otherwise all workers have restarted, and it is deployed as KubeRay or
         the managers' ``work.serve`` would.
         """
-        self.shut_down()
+        self._stop_driver()
         ensure_cluster_ready(self._context)
         has_survived = bool(self._context.cluster.config.get("recovery.keep_workers"))
-        self._start_driver("--watch" if has_survived else self._service.program, is_resumed=True)
+        self._start_driver("--watch" if has_survived else self._driver_arguments, is_resumed=True)
         return not has_survived
 
     def _start_driver(self, arguments: str, *, is_resumed: bool = False) -> None:

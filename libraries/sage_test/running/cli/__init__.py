@@ -28,7 +28,7 @@ APPLICATION_OPTION_SECTIONS = {
     "Upgrade": ("--upgrade", "--expect-upgraded"),
     "Fault": ("--fault", "--target", "--lasting", "--notice"),
     "Search": ("--minutes", "--seed"),
-    "Cluster": ("--workers", "--cpus", "--gpus", "--memory", "--head-cpus", "--gcs-fault-tolerance"),
+    "Cluster": ("--workers", "--cpus", "--gpus", "--memory", "--head-cpus", "--gcs-fault-tolerance", "--warm"),
     "Output": ("--details", "--save", "--outputdir"),
 }
 """The headings in the help of `try` and `explore`."""

@@ -58,7 +58,8 @@ def run(
     The exit status is that of `sage-test verdict`. A test that fails and then passes on a rerun is flaky. The files of
     each attempt are kept in attempt-1, attempt-2 and so on.
 
-    Environment: KEEP_LAB=1 keeps the lab after the run, KEEP_LAB=on-fail only if a test failed. ROBOT_OPTIONS passes
+    Environment: KEEP_LAB=1 keeps the lab after the run, KEEP_LAB=on-fail only if a test failed. KEEP_LAB=warm
+    also keeps an application's packages, Ray and Serve for the next run. ROBOT_OPTIONS passes
     any other option to robot.
 
     \b

@@ -115,6 +115,9 @@ non_repeatable_option = partial(click.option, multiple=True, callback=_reject_re
     default=None,
     help="Whether the workers outlive the head.  [default: no]",
 )
+@click.option(
+    "--warm", is_flag=True, help="Reuse and keep the lab, its packages, Ray and Serve, as KEEP_LAB=warm does."
+)
 @click.option("--timeout", metavar="TIME", help="Limit for the run without faults.  [default: 10 min; service: 2 min]")
 @click.option("--save", type=click.Path(path_type=Path, dir_okay=False), help="Also write the suite to this new file.")
 @click.option("--details", is_flag=True, help="Print every promise and figure, also of the faults that passed.")
@@ -140,6 +143,7 @@ def try_job(
     mount: tuple[str, ...] = (),
     gcs_fault_tolerance: bool | None = None,
     details: bool = False,
+    warm: bool = False,
     **options: str | float | None,
 ) -> None:
     """Run your Ray application without faults, then under each fault.
@@ -160,7 +164,10 @@ def try_job(
     from sage_test.trial.cluster import ClusterOptions
     from sage_test.trial.request import ApplicationOptions, FaultOptions, Trial, TrialOptions
     from sage_test.trial.rows import list_untried_faults
+    from SageLibrary.keep_lab import KEEP_LAB_ENV_VAR, KEEP_WARM
 
+    if warm:
+        os.environ[KEEP_LAB_ENV_VAR] = KEEP_WARM
     if save and save.exists():
         raise click.UsageError(f"{save} exists already; name a new file for --save")
     texts = {name: "" if value is None else str(value) for name, value in options.items()}
@@ -221,13 +228,15 @@ def print_trial_summary(trial: Trial) -> None:
 def _will_build_default_lab() -> bool:
     """Return whether the test run will build a new container lab with the default settings.
 
-    Return False if the lab already exists, or if the user has chosen a topology or another provider.
+    Return False if a lab exists that is not a warm one, or if the user has chosen a topology or another provider.
     """
+    from sage_lab.expiry import is_expiring
     from sage_lab.providers.registry import DEFAULT_PROVIDER
     from sage_lab.state import find_vagrant_project, get_lab_directory, is_lab_complete
 
     name = get_lab_directory(None).name
-    has_custom_lab = is_lab_complete(name) or find_vagrant_project(name) or os.environ.get("SAGE_LAB_TOPOLOGY")
+    has_fixed_lab = is_lab_complete(name) and not is_expiring(get_lab_directory(name))
+    has_custom_lab = has_fixed_lab or find_vagrant_project(name) or os.environ.get("SAGE_LAB_TOPOLOGY")
     return not has_custom_lab and (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) == DEFAULT_PROVIDER
 
 

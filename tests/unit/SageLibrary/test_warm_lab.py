@@ -1,0 +1,154 @@
+"""A warm lab's cluster is used only by a run that would have started the same one."""
+
+import shutil
+from unittest.mock import Mock
+
+import pytest
+
+from sage_cluster import ConfigManager
+from sage_lab.expiry import LabClaim
+from sage_results.recording.verdict import InfraError
+from SageLibrary import SageLibrary, warm_lab
+from SageLibrary.application import keeping, leftovers, packages
+from SageLibrary.application.on_node import clear_node
+from SageLibrary.application.services.deployment import digest_serve_settings
+from SageLibrary.context import Context
+from SageLibrary.lab_recovery import BACKUP_FILE_NAME
+from SageLibrary.steps.operations import ensure_cluster_running
+from SageLibrary.warm_lab import WarmLab, WarmRecord
+
+OWN = "head: {host: head}\n"
+KEPT = "head: {host: head, sage_home: ~/.sage/applications}\ndeploy: {requirements: [six]}\n"
+
+
+@pytest.fixture
+def context(tmp_path, monkeypatch):
+    """A run on a healthy warm lab with the package six. ``cluster.stops`` has the configuration at each stop."""
+    path = tmp_path / "config.yaml"
+    path.write_text(OWN)
+    context = Context()
+    context._lab = Mock(config_path=path, directory=tmp_path, nodes=[])
+    context._cluster = cluster = Mock(config=ConfigManager(path), stops=[])
+    cluster.status_cluster.return_value = Mock(healthy=True, unknown_nodes=(), work=(), paused="", warnings=())
+    cluster.stop_cluster.side_effect = lambda **_: cluster.stops.append(path.read_text()) or Mock()
+    context.warm = WarmLab(Mock(), WarmRecord("1", {"head": []}, KEPT, packages.digest_requirements(["six"]), "serve"))
+    context.save_configuration()
+    monkeypatch.setattr(packages, "_install", Mock())
+    for name in ("await_healthy", "heal_all", "clear_ray", "clear_nodes"):
+        monkeypatch.setattr(keeping, name, Mock())
+    return context
+
+
+@pytest.mark.parametrize("starts_first", [False, True])
+@pytest.mark.parametrize(("wanted", "installed", "stops"), [(["six"], [], 0), (["idna"], [["idna"]], 0), ([], [], 1)])
+def test_an_application_gets_exactly_its_own_packages(context, starts_first, wanted, installed, stops):
+    if starts_first:
+        ensure_cluster_running(context)
+    packages.install_requirements(context, wanted)
+    keeping.prepare_for_keyword(context, "job_should_survive")
+    assert [call.args[1] for call in packages._install.call_args_list] == installed
+    assert len(context.cluster.stops) == stops
+
+
+@pytest.mark.parametrize(("cpus", "is_healthy"), [(7, True), (None, False)])
+def test_a_different_or_broken_cluster_is_stopped_with_its_own_configuration(context, cpus, is_healthy):
+    context.configure_for_suite({"head.num_cpus": cpus})
+    context.cluster.status_cluster.return_value.healthy = is_healthy
+    wanted = context.cluster.config.load().model_dump()
+    ensure_cluster_running(context)
+    assert context.cluster.stops == [KEPT]
+    assert context.cluster.config.load().model_dump() == wanted
+
+
+@pytest.mark.parametrize("starts_first", [False, True])
+def test_a_suite_without_an_application_neither_gets_nor_leaves_a_kept_cluster(context, starts_first):
+    if starts_first:
+        ensure_cluster_running(context)
+    keeping.prepare_for_keyword(context, "fault_should_be_repaired")
+    assert (len(context.cluster.stops), context.cluster.start_cluster.call_count) == (1, 2 * starts_first)
+    assert not context.cluster.config.get("deploy.requirements")
+    assert not keeping.keep_cluster(context, context.warm)
+
+
+def test_the_setup_keywords_exist():
+    assert {method.__name__ for method in SageLibrary().keywords.values()} >= keeping.APPLICATION_SETUP_KEYWORDS
+
+
+def test_a_cluster_that_cannot_be_emptied_is_not_kept(context):
+    packages.install_requirements(context, ["six"])
+    keeping.clear_ray.side_effect = InfraError("still running")
+    assert not keeping.keep_cluster(context, context.warm)
+    assert not context.warm.record.config
+
+
+def test_a_cluster_that_has_seen_secrets_is_not_kept(context):
+    packages.install_requirements(context, ["six"])
+    context.secret_erasers.append(Mock())
+    assert not keeping.keep_cluster(context, context.warm)
+
+
+def test_a_lab_that_cannot_be_cleared_is_removed(context):
+    lab, keeping.clear_nodes.side_effect = context.lab, InfraError("read-only")
+    keeping.leave_warm_lab(context, context.warm)
+    lab.down.assert_called_once()
+    assert not (lab.directory / warm_lab.RECORD_FILE_NAME).exists()
+
+
+@pytest.mark.parametrize(("digest", "ends"), [("serve", False), ("other", True), ("", True)])
+def test_a_kept_serve_ends_unless_the_application_has_its_settings(context, monkeypatch, digest, ends):
+    monkeypatch.setattr(leftovers, "clear_ray", Mock())
+    leftovers.claim_idle_serve(context, digest)
+    assert leftovers.clear_ray.called is ends
+
+
+def test_serve_is_kept_only_while_it_holds_nothing_of_the_application():
+    def digest(program="", **config):
+        return digest_serve_settings(Mock(program=program, config=config, sources=Mock(environment={})))
+
+    assert digest(applications=[1]) == digest(applications=[2]) != digest(http_options={"port": 1})
+    assert digest("app.py") == digest(grpc_options={"grpc_servicer_functions": ["mine.add"]}) == ""
+
+
+def test_requirements_are_compared_by_content_unless_they_name_files(tmp_path):
+    path, digests = tmp_path / "requirements.txt", []
+    for text in ("six", "six<2", "six\n--find-links wheels"):
+        path.write_text(text)
+        digests.append(packages.digest_requirements([str(path)]))
+    assert len(set(digests)) == 3
+    assert not digests[-1]
+
+
+@pytest.mark.parametrize(
+    ("mode", "record", "is_reused"),
+    [("warm", '{"config": "kept"}', True), ("warm", "", False), ("warm", '{"new": 1}', False), ("1", "{}", False)],
+)
+def test_only_a_cleaned_lab_is_reused_and_only_on_request(tmp_path, monkeypatch, mode, record, is_reused):
+    directory = tmp_path / "one"
+    for name, value in {"SAGE_LAB_HOME": str(tmp_path), "SAGE_LAB": "one", "KEEP_LAB": mode}.items():
+        monkeypatch.setenv(name, value)
+
+    def build(_):
+        directory.mkdir(exist_ok=True)
+        return Mock(directory=directory), True
+
+    monkeypatch.setattr(warm_lab.lab_choice, "attach_or_build_lab", build)
+    monkeypatch.setattr(warm_lab, "sweep", lambda _: shutil.rmtree(directory))
+    monkeypatch.setattr(LabClaim, "start_timer", Mock())
+    directory.mkdir()
+    LabClaim(directory).release()
+    (directory / BACKUP_FILE_NAME).write_text(OWN)
+    if record:
+        (directory / warm_lab.RECORD_FILE_NAME).write_text(record)
+    *_, warm = warm_lab.open_lab(Mock())
+    if warm:
+        warm.claim.release()
+    assert bool(warm and warm.record.config) is (directory / "config.yaml").exists() is is_reused
+    assert not (directory / warm_lab.RECORD_FILE_NAME).exists()
+
+
+def test_new_files_are_deleted_without_following_links(tmp_path):
+    for name in ("old/file", "ray/head", "new/file", ".hidden"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "link").symlink_to("old")
+    clear_node.delete_new_entries([str(tmp_path)], [str(tmp_path / "old"), str(tmp_path / "ray/head")])
+    assert {path.name for path in tmp_path.rglob("*")} == {"old", "file", "ray", "head"}
