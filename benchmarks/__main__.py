@@ -37,6 +37,7 @@ from benchmarks.other_checkout import compare_with_checkout
 from benchmarks.power_on import measure_power_cut_recovery
 from benchmarks.repair import measure_repair
 from benchmarks.run import BENCHMARK_NAMES, run_benchmark_suite
+from benchmarks.warm_try import measure_warm_try
 from sage_cluster import SageError
 from sage_lab import LabError
 from sage_lab.faults import FaultKind
@@ -227,6 +228,14 @@ def image_command(repeat: int) -> None:
 def failover_command(lab: str, repeat: int) -> None:
     """Compare task failover times with sage-cluster's keepalive and with Ray's default."""
     _print_json(failover.measure_failover(lab, repeat))
+
+
+@main.command("warm")
+@lab_option
+@repeat_option
+def warm_command(lab: str, repeat: int) -> None:
+    """Compare the time to the first checked answer of a cold `sage-test try` and of a warm one after an edit."""
+    _print_json(measure_warm_try(lab, repeat))
 
 
 @main.command("scale")
