@@ -17,6 +17,7 @@ from sage_results.recording.verdict import (
     WrongResultError,
     explain_verdict,
 )
+from SageLibrary.application.services.serve_status import ServeStatus
 from SageLibrary.blame import reclassify_if_cpu_starved
 from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.observers.host_stall import StallMonitor
@@ -50,6 +51,15 @@ def test_a_missed_deadline_is_infra_only_when_the_lab_lost_much_time(message):
 @pytest.mark.parametrize("error", WRONG)
 def test_starvation_excuses_no_wrong_result(error):
     assert reclassify_if_cpu_starved(error, starved_seconds=59, elapsed_seconds=60) is error
+
+
+@pytest.mark.parametrize(
+    ("message", "shows_error"),
+    [("", False), ("A has 1 replicas that have taken more than 30s to initialize.", False), ("KeyError: 1", True)],
+)
+def test_a_slow_start_is_no_error_of_the_application(message, shows_error):
+    status = ServeStatus({"app": {"state": "DEPLOYING", "message": message, "deployments": {}}})
+    assert status.shows_error is shows_error
 
 
 def test_only_starvation_since_the_moment_counts():

@@ -13,8 +13,8 @@ from datetime import timedelta
 from robot.api import logger
 
 from sage_cli.waiting import Deadline, poll, wait_while
+from sage_results.recording.advice import append_advice, prefix_message
 from sage_results.recording.events import Event, parse_events
-from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, DeadlineError, InconclusiveError, InfraError
 from SageLibrary.application.advice import RunConditions, get_error_advice
@@ -198,14 +198,7 @@ class ServiceDeployment:
         gcs_monitor = start_gcs_monitor(self._context, include_existing_jobs=True)
         try:
             if not self.await_replicas(self._deploy_timeout_seconds, gcs_monitor):
-                is_still_starting = (
-                    self._driver_progress.is_running and not self.status.has_failed and not self.status.messages
-                )
-                timeout_phrase = f" within {self._deploy_timeout_seconds:g} s" if is_still_starting else ""
-                raise (DeadlineError if is_still_starting else ApplicationError)(
-                    f"the application {self._service.name} did not start{timeout_phrase}, without any fault: "
-                    + self.describe_status(RunConditions.NO_FAULT)
-                )
+                raise self._make_start_error()
             if problem := self.await_correct_responses(self.choose_endpoint()):
                 message = f"without any fault, {self._service.name} answered {problem}"
                 raise ApplicationError(
@@ -218,6 +211,17 @@ class ServiceDeployment:
         self._multi_node_deployments = {
             name for name, nodes in self.count_replicas_by_deployment().items() if len(nodes) > 1
         }
+
+    def _make_start_error(self) -> AssertionError:
+        """Return a DeadlineError, which a starved lab can explain, unless the application has shown an error."""
+        is_still_starting = self._driver_progress.is_running and not self.status.shows_error
+        timeout_phrase = f" within {self._deploy_timeout_seconds:g} s" if is_still_starting else ""
+        return (DeadlineError if is_still_starting else ApplicationError)(
+            prefix_message(
+                f"the application {self._service.name} did not start{timeout_phrase}, without any fault: ",
+                self.describe_status(RunConditions.NO_FAULT),
+            )
+        )
 
     def _is_on_kept_cluster(self) -> bool:
         """Return whether Ray and Serve still run from the last run, which has stopped their supervisor."""
@@ -306,7 +310,7 @@ class ServiceDeployment:
                 resource_shortage := describe_persistent_resource_shortage(gcs_monitor.read_events(), is_service=True)
             ):
                 raise InconclusiveError(
-                    f"the application {self._service.name} does not fit this lab: {resource_shortage}"
+                    prefix_message(f"the application {self._service.name} does not fit this lab: ", resource_shortage)
                 )
             self._driver.poll_progress(scale_seconds(2 * POLL_SECONDS), len(self._driver_progress.output))
         return False

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
 RUNNING_STATE = "RUNNING"
+_SLOW_START_PATTERN = re.compile(r"have taken more than \S+ to initialize|may be caused by a slow ")
 
 
 @dataclass(frozen=True)
@@ -54,6 +56,11 @@ class ServeStatus:
     @property
     def has_failed(self) -> bool:
         return any(application["state"] == "DEPLOY_FAILED" for application in self.applications.values())
+
+    @property
+    def shows_error(self) -> bool:
+        """Whether Serve reports anything but replicas that are slow to start."""
+        return self.has_failed or not all(map(_SLOW_START_PATTERN.search, self.messages.splitlines()))
 
     @property
     def messages(self) -> str:
