@@ -158,7 +158,7 @@ def test_an_application_gets_its_verdict(start, program, fault, status, text):
 def test_a_sound_service_passes_without_any_option(start):
     process = start(SOUND_SERVICE, "")
     output = process.communicate(timeout=900)[0]
-    assert (process.returncode, "8 passed" in output) == (0, True), output
+    assert (process.returncode, output.count("\n  passed  ")) == (0, 8), output
 
 
 def test_a_job_whose_task_is_retried_runs_once_for_each_fault(start, tmp_path):
