@@ -184,7 +184,10 @@ class ServiceDeployment:
             gcs_monitor.stop()
 
     def deploy(self) -> None:
-        """Deploy the service, and wait for its first correct answers. Raises ApplicationError or InconclusiveError."""
+        """Deploy the service, and wait for its first correct answers.
+
+        Raises an AssertionError if it fails: ApplicationError, DeadlineError or InconclusiveError.
+        """
         self._stop_driver()
         lacks_only_supervisor = self._is_on_kept_cluster()
         if not lacks_only_supervisor:
