@@ -57,12 +57,12 @@ def test_a_watch_lives_as_long_as_it_is_pinged_and_no_longer(watching: subproces
     assert "heartbeat" in receive(watching)
     until = time.monotonic() + 2.5
     while time.monotonic() < until:
+        silent_since = time.monotonic()
         watching.stdin.write("ping\n")
         watching.stdin.flush()
         assert "heartbeat" in receive(watching)
         assert "heartbeat" in receive(watching)  # they come by themselves, pinged or not
     assert watching.poll() is None
-    silent_since = time.monotonic()
     watching.wait(10)  # though standard input is open, as behind a cut
     assert 0.5 < time.monotonic() - silent_since < 5
 
