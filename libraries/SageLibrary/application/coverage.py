@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 
-from sage_results.recording.findings import append_advice
+from sage_results.recording.advice import append_advice
 from sage_results.recording.row_messages import HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.components import DEPLOYMENT_KIND, TASK_KIND, Component, format_short_list

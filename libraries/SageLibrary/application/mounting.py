@@ -20,7 +20,7 @@ from robot.api import logger
 from sage_lab.errors import NodeStateError
 from sage_lab.files import HOST_MOUNTS_DIRECTORY
 from sage_lab.providers import Machine
-from sage_results.recording.findings import append_advice
+from sage_results.recording.advice import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.spec.mounts import Mount

@@ -15,7 +15,7 @@ from sage_cluster.deployment.indexes import IndexSettings
 from sage_cluster.deployment.platform import NodePlatform
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.errors import DeploymentError
-from sage_results.recording.findings import append_advice
+from sage_results.recording.advice import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
 from SageLibrary.application.spec.versions import (

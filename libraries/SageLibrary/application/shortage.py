@@ -7,8 +7,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import takewhile
 from typing import Any
 
+from sage_results.recording.advice import ROBOT_ONLY_ADVICE_PHRASE, append_advice
 from sage_results.recording.events import Event
-from sage_results.recording.findings import ROBOT_ONLY_ADVICE_PHRASE, append_advice
 from SageLibrary.waiting import scale_seconds
 
 ResourceShape = Mapping[str, float]

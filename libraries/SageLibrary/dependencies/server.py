@@ -12,7 +12,7 @@ from sage_lab.errors import NodeStateError
 from sage_lab.faults.agent import call_on_node
 from sage_lab.faults.on_node import dependency_faults
 from sage_lab.providers import Machine
-from sage_results.recording.findings import append_advice
+from sage_results.recording.advice import append_advice
 from sage_results.recording.verdict import ApplicationError, InfraError
 from SageLibrary.dependencies.connections import ByteCountsByClient, parse_connection_byte_counts
 from SageLibrary.dependencies.definition import Dependency

@@ -17,8 +17,9 @@ from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import SageError
 from sage_lab import Lab
-from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS, SETUP_FAILURE_PREFIX
+from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
 from sage_results.recording.metadata import LAB_METADATA_KEY, read_not_checked
+from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
 from sage_results.recording.row_result import read_rows
 from sage_results.recording.rows import format_row_label
 from sage_results.recording.run import EVIDENCE_PATH_PREFIX, RecordedTest

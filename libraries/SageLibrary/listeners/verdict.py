@@ -16,7 +16,7 @@ from robot.utils import ErrorDetails
 
 from sage_lab import Lab, LabError
 from sage_lab.faults import Origin
-from sage_results.recording.findings import SETUP_FAILURE_PREFIX
+from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
 from sage_results.recording.row_result import RowResult, write_rows
 from sage_results.recording.rows import add_row_labels, format_row_label
 from sage_results.recording.verdict import DeadlineError, InconclusiveError, InfraError, Outcome, determine_test_outcome

@@ -8,7 +8,7 @@ from datetime import timedelta
 from robot.api import logger
 
 from sage_lab.faults import active
-from sage_results.recording.findings import append_advice
+from sage_results.recording.advice import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.spare import need_spare

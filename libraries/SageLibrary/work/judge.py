@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from sage_results.recording.findings import PromiseState
 from sage_results.recording.row_messages import LATENCY_PREFIX
+from sage_results.recording.row_result import PromiseState
 from sage_results.recording.work import WorkloadStatistics
 from SageLibrary.arguments.faults import NODE_KILLING_FAULTS
 from SageLibrary.work import checks, recovery, writes

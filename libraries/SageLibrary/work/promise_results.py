@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from sage_results.recording.advice import AdvisedMessage
-from sage_results.recording.findings import PromiseState, append_advice
-from sage_results.recording.row_result import PromiseRecord
+from sage_results.recording.advice import AdvisedMessage, append_advice
+from sage_results.recording.row_result import PromiseRecord, PromiseState
 from sage_results.recording.verdict import DeadlineError, InconclusiveError, WrongResultError
 
 

@@ -9,26 +9,11 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from sage_results.recording.advice import (
-    ADVICE_PREFIX,
-    ROBOT_ONLY_ADVICE_PHRASE,
-    append_advice,
     rewrite_arguments_as_cli_options,
 )
 from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX, parse_row_message
 from sage_results.recording.row_result import PromiseRecord, PromiseState, RowResult, merge_promises
 from sage_results.recording.verdict import INTERRUPTED_MESSAGE, TEST_NOT_RUN_PATTERN, Outcome
-
-__all__ = [
-    "ADVICE_PREFIX",
-    "ROBOT_ONLY_ADVICE_PHRASE",
-    "SETUP_FAILURE_PREFIX",
-    "Finding",
-    "PromiseState",
-    "append_advice",
-    "build_findings",
-    "group_advice",
-    "rewrite_arguments_as_cli_options",
-]
 
 APPLICATION_NAME_METADATA_KEY = "Application"
 """The suite metadata key that names the user's application. It is set only for suites that test one application."""

@@ -6,7 +6,8 @@ from collections.abc import Iterator, Sequence
 
 import click
 
-from sage_results.recording.findings import ADVICE_PREFIX, Finding, group_advice
+from sage_results.recording.advice import ADVICE_PREFIX
+from sage_results.recording.findings import Finding, group_advice
 from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome
 
 COLOUR_BY_OUTCOME = {Outcome.PASSED: "green", Outcome.FAILED: "red"}

@@ -7,8 +7,8 @@ import threading
 from rich.text import Text
 from robot import result, running
 
-from sage_results.recording.findings import SETUP_FAILURE_PREFIX
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
+from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
 from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN, determine_test_outcome
 from sage_test.running.progress import TEXT_STYLE_BY_TEST_STATUS, Progress
 

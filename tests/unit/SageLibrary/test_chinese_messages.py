@@ -29,6 +29,8 @@ def messages(node: ast.AST) -> Iterator[str]:
         case ast.JoinedStr(values=parts):
             yield "".join(str(part.value) if isinstance(part, ast.Constant) else VALUE for part in parts)
             return
+        case ast.Call(func=ast.Name(id="prefix_message"), args=[prefix, _]):
+            yield from (text + VALUE for text in messages(prefix))
         case ast.Call(
             func=ast.Attribute(value=ast.Constant(value=str(separator)), attr="join"),
             args=[ast.GeneratorExp(elt=ast.JoinedStr() as item)],

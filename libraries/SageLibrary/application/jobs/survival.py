@@ -14,8 +14,7 @@ from robot.api import logger
 from sage_cli.waiting import Deadline, poll
 from sage_lab.faults import FaultKind
 from sage_results.recording import recording
-from sage_results.recording.advice import join_messages, prefix_message
-from sage_results.recording.findings import append_advice
+from sage_results.recording.advice import append_advice, join_messages, prefix_message
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import (
     ApplicationError,

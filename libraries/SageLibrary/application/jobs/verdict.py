@@ -6,9 +6,8 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from sage_results.recording.advice import AdvisedMessage, join_messages, prefix_message
-from sage_results.recording.findings import PromiseState, append_advice
-from sage_results.recording.row_result import SECONDS, Figure
+from sage_results.recording.advice import AdvisedMessage, append_advice, join_messages, prefix_message
+from sage_results.recording.row_result import SECONDS, Figure, PromiseState
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.advice import RunConditions
 from SageLibrary.application.components import PlacementHistory, format_short_list

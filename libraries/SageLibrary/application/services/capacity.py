@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 from statistics import median
 
-from sage_results.recording.findings import append_advice
+from sage_results.recording.advice import append_advice
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.history import History, RequestOutcome
 from SageLibrary.work.judge import WorkloadEvaluation

@@ -13,8 +13,8 @@ from itertools import chain
 from operator import attrgetter
 
 from sage_cli.waiting import Deadline, poll, wait_while
+from sage_results.recording.advice import append_advice
 from sage_results.recording.events import Event
-from sage_results.recording.findings import append_advice
 from sage_results.recording.verdict import ApplicationError
 from SageLibrary.application.services.oddities import NormalWrite, find_oddities
 from SageLibrary.application.services.placeholders import RESPONSE_PLACEHOLDER_PREFIX, find_placeholder_names

@@ -12,9 +12,9 @@ from datetime import timedelta
 from robot.api import logger
 
 from sage_cli.waiting import Deadline
-from sage_results.recording.advice import AdvisedMessage
-from sage_results.recording.findings import PromiseState, append_advice
+from sage_results.recording.advice import AdvisedMessage, append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
+from sage_results.recording.row_result import PromiseState
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
 from SageLibrary.application.advice import describe_lost_actors
 from SageLibrary.application.components import (

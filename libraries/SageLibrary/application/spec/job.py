@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from sage_results.recording.findings import append_advice
+from sage_results.recording.advice import append_advice
 from SageLibrary.application.advice import RunConditions, get_error_advice, get_hang_advice
 from SageLibrary.application.job_output import find_last_error, get_last_line
 from SageLibrary.application.matching import contains_text, explain_partial_number_match

@@ -252,7 +252,7 @@ def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:
 
 
 def _make_usage_error(message: str) -> click.UsageError:
-    from sage_results.recording.findings import rewrite_arguments_as_cli_options
+    from sage_results.recording.advice import rewrite_arguments_as_cli_options
 
     return click.UsageError(rewrite_arguments_as_cli_options(message))
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from sage_results.recording.events import Event
-from sage_results.recording.findings import PromiseState
+from sage_results.recording.row_result import PromiseState
 from SageLibrary import redaction
 from SageLibrary.application.services.probe import Response
 from SageLibrary.application.services.request_mix import RequestMix
