@@ -9,6 +9,7 @@ import secrets
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -143,6 +144,12 @@ class StagedApplication:
             **self._dependency_environ,
             **{name: self.expand_variables(value) for name, value in sources.environment.items()},
         }
+        self._driver_environment = {
+            name: self.expand_variables(value) for name, value in sources.driver_environment.items()
+        }
+        if "PYTHONPATH" in sources.driver_environment:
+            driver_paths = replace(sources, environment=sources.driver_environment).python_path
+            self._driver_environment["PYTHONPATH"] = self.expand_variables(":".join(driver_paths))
         if sources.python_path:
             self.environment["PYTHONPATH"] = self.expand_variables(":".join(sources.python_path))
         install_requirements(context, sources.requirements)
@@ -236,6 +243,7 @@ class StagedApplication:
             "archive": self._archive_path,
             "results": list(result_patterns),
             "environment": self.environment,
+            "driver_environment": self._driver_environment,
             "secrets_script": self._secrets_script,
             "runtime_env": {"py_executable": self.python_command, "excludes": self._excludes}
             if self.python_command

@@ -14,6 +14,7 @@ MAX_DEPTH = 4
 MAX_READ_BYTES = 200_000
 _SKIPPED_DIRECTORY_PATTERN = re.compile(r"\..*|tests?|docs?|results|robot|build|dist|node_modules|site-packages")
 _MANIFEST_PATTERN = re.compile(rb"""(?m)^kind: *["']?Ray(Job|Service)\b""")
+_LISTED_MANIFEST_PATTERN = re.compile(rb"""(?ms)\A(?=.*^items:).*^[ -]{2,4}kind: *["']?Ray(Job|Service)\b""")
 _SERVE_CONFIG_PATTERN = re.compile(rb"(?ms)^applications:.*\bimport_path:")
 
 
@@ -46,7 +47,8 @@ def _rank(path: Path) -> int:
         with suppress(OSError), path.open("rb") as file:
             text = file.read(MAX_READ_BYTES)
     if path.suffix != ".py":
-        return 1 if _MANIFEST_PATTERN.search(text) else 2 if _SERVE_CONFIG_PATTERN.search(text) else 0
+        is_manifest = _MANIFEST_PATTERN.search(text) or _LISTED_MANIFEST_PATTERN.search(text)
+        return 1 if is_manifest else 2 if _SERVE_CONFIG_PATTERN.search(text) else 0
     if not re.search(rb"(?m)^\s*(import|from) ray\b", text):
         return 0
     script = Script(path)

@@ -14,6 +14,7 @@ from sage_cluster.config import schema
 from SageLibrary.application.advice import KEEPALIVE_ENV_VAR, RAY_DEFAULT_KEEPALIVE_MS
 from SageLibrary.application.spec.kuberay.groups import NodeGroup
 from SageLibrary.application.spec.kuberay.manifest import Manifest
+from SageLibrary.application.spec.kuberay.variables import RAY_SERVICE_TIMEOUTS
 from SageLibrary.arguments.cell import escape_robot_cell
 
 FAST_KEEPALIVE_MS_TEXT = str(1000 * schema.FAST_KEEPALIVE_SECONDS)
@@ -73,6 +74,8 @@ def plan_cluster(
         workers = _choose_workers(groups, options, cluster.differences)
     else:
         default_group = NodeGroup("workers", 0, settings={"num_cpus": 2} if is_service else {})
+        if described_groups and is_service:
+            default_group.ray_variables |= RAY_SERVICE_TIMEOUTS
         workers = [default_group] * (options.workers or (3 if options.is_default_lab and not is_service else 2))
     cluster.workers = len(workers)
     # Ray's nodes must agree on the keepalive.
@@ -103,7 +106,11 @@ def plan_cluster(
     parts += [f"a head{_describe_size(head_settings)}"] * bool(described_groups)
     cluster.description = ", ".join([*parts, f"{KEEPALIVE_ENV_VAR}={keepalive_ms}"])
     scaling = dict.fromkeys(cluster.differences if described_groups else ())
-    cluster.differences = [*scaling, *_list_general_differences(manifest)] if manifest else []
+    cluster.differences = (
+        [*scaling, *_list_variable_differences(manifest, variables), *_list_general_differences(manifest)]
+        if manifest
+        else []
+    )
     return cluster
 
 
@@ -151,11 +158,34 @@ def _describe_size(settings: Mapping[str, Any]) -> str:
     return text and f" of {text}"
 
 
+def _list_variable_differences(manifest: Manifest, given_variables: Mapping[str, str]) -> list[str]:
+    """Name the variables that a process may see otherwise than in its pod. Values may be secret, and are left out."""
+    overridden = {*given_variables, *(manifest.config.get("env_vars") or ())}
+    origins = {name: group for group in manifest.groups for name in group.variables if name not in overridden}
+    driver_variables = manifest.driver_variables
+    names_by_effect: dict[str, list[str]] = {}
+    for name, origin in origins.items():
+        if any(group.variables.get(name) != origin.variables[name] for group in manifest.groups):
+            receivers = "tasks and actors on all nodes" if name in driver_variables else "all nodes"
+            names_by_effect.setdefault(f"{receivers} get these variables of the group {origin.name}", []).append(name)
+    incomplete = sorted({name for group in manifest.groups for name in group.incomplete_variables} - overridden)
+    return [
+        *(f"{effect}: {', '.join(names)}" for effect, names in names_by_effect.items()),
+        *(f"{name} refers to a variable without a known value; set {name} with --env" for name in incomplete),
+    ]
+
+
 def _list_general_differences(manifest: Manifest) -> list[str]:
     images = ", ".join(dict.fromkeys(group.image for group in manifest.groups if group.image))
     has_hardware = any({"memory", "num_gpus", "resources"} & group.settings.keys() for group in manifest.groups)
+    no_cluster = (
+        f"its RayCluster {manifest.selected_cluster} is not in this file, so the default cluster is used; add it"
+        if manifest.selected_cluster
+        else "it describes no cluster, so the default one is used"
+    )
     return [
-        *["it describes no cluster, so the default one is used"] * (not manifest.groups),
+        *[no_cluster] * (not manifest.groups),
+        *["the image's Ray release is unknown; name it in rayVersion"] * bool(images and not manifest.ray_version),
         *[f"the image {images} is not used; name its packages with -r"] * bool(images),
         *(f"local files replace {url}" for url in manifest.remote_working_directories),
         *["memory and accelerators are only logical resources"] * has_hardware,

@@ -78,11 +78,10 @@ def exec_application_command(launch_settings: dict[str, Any]) -> None:
     Path("stale.json").write_text(json.dumps(stale_files), encoding="utf-8")
     runtime_env = {"working_dir": Path(launch_settings["archive"]).as_uri(), "env_vars": launch_settings["environment"]}
     raylet_environ = read_raylet_environment(launch_settings["ray_directory"])
-    environ = {**os.environ, **raylet_environ, **launch_settings["environment"]}
+    variables = {**launch_settings["environment"], **launch_settings.get("driver_environment", {})}
+    environ = {**os.environ, **raylet_environ, **variables}
     environ["PATH"] = f"{Path(sys.executable).parent}:{environ.get('PATH', '')}"
-    application_python_paths = [
-        str(directory / entry) for entry in launch_settings["environment"].get("PYTHONPATH", "").split(":") if entry
-    ]
+    application_python_paths = [str(directory / entry) for entry in variables.get("PYTHONPATH", "").split(":") if entry]
     environ["PYTHONPATH"] = ":".join(
         filter(None, (str(directory), *application_python_paths, raylet_environ.get("PYTHONPATH"), str(Path.cwd())))
     )

@@ -144,8 +144,14 @@ def _find_manifest_sources(
         *(package for key in PACKAGE_INSTALLER_KEYS for package in parse_package_list(manifest.config.get(key))),
         *(Script(script).runtime_env_packages if script else ()),
     ]
-    variables = manifest.variables | (manifest.config.get("env_vars") or {}) | variables
-    return ApplicationSources(directory, resolve_requirements(packages, directory), variables, mounts)
+    overrides = (manifest.config.get("env_vars") or {}) | variables
+    return ApplicationSources(
+        directory,
+        resolve_requirements(packages, directory),
+        manifest.variables | overrides,
+        mounts,
+        {name: value for name, value in manifest.driver_variables.items() if name not in overrides},
+    )
 
 
 def problem_of(

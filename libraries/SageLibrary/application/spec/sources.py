@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,8 @@ class ApplicationSources:
     requirements: tuple[str, ...]
     environment: Mapping[str, str]
     mounts: tuple[Mount, ...] = ()
+    driver_environment: Mapping[str, str] = field(default_factory=dict)
+    """The values that override ``environment`` for a job's driver, but not for its tasks and actors."""
 
     @property
     def python_path(self) -> list[str]:

@@ -239,7 +239,7 @@ def test_a_kuberay_manifest_is_a_service(project):
     head = "{headGroupSpec: {template: {spec: {containers: [{env: [{name: C, value: c}, {name: D}]}]}}}}"
     (project / "k8s.yaml").write_text(f"{manifest}\n  rayClusterConfig: {head}")
     (application,) = Service.from_arguments("k8s.yaml").config["applications"]
-    assert application["runtime_env"]["env_vars"] == {"A": "a", "B": "b", "C": "c"}
+    assert application["runtime_env"]["env_vars"] == {"A": "a", "B": "b", "C": "c", "D": ""}
     (project / "k8s.yaml").write_text("kind: RayService\nspec: {}")
     with pytest.raises(ValueError, match="serveConfigV2"):
         Service.from_arguments("k8s.yaml")

@@ -1,4 +1,4 @@
-"""Turn the ConfigMaps of a manifest into the files and variables that its containers get."""
+"""Turn the ConfigMaps of a manifest into the files that its containers get."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ ConfigMaps = Mapping[str, Mapping[str, bytes]]
 def read_config_map(document: Mapping[str, Any]) -> dict[str, bytes]:
     """Return the content of each key of a ConfigMap."""
     return {
-        **{key: str(text).encode() for key, text in (document.get("data") or {}).items()},
+        **{key: format_value(text).encode() for key, text in (document.get("data") or {}).items()},
         **{key: base64.b64decode(text) for key, text in (document.get("binaryData") or {}).items()},
     }
 
@@ -29,20 +29,6 @@ def write_volume(volume: Mapping[str, Any], config_maps: ConfigMaps) -> Path | N
     return write_files(tuple((item["path"], content[item["key"]]) for item in items))
 
 
-def read_variables(container: Mapping[str, Any], config_maps: ConfigMaps) -> tuple[dict[str, str], list[str]]:
-    """Return a container's environment variables, and the names of those whose values are not in the manifest."""
-    variables: dict[str, str] = {}
-    unknown_names = []
-    for source in container.get("envFrom") or ():
-        if (content := config_maps.get((source.get("configMapRef") or {}).get("name", ""))) is None:
-            unknown_names.append("those of envFrom")
-        variables |= {source.get("prefix", "") + key: value.decode() for key, value in (content or {}).items()}
-    for entry in container.get("env") or ():
-        reference = (entry.get("valueFrom") or {}).get("configMapKeyRef") or {}
-        if "value" in entry:
-            variables[entry["name"]] = str(entry["value"])
-        elif (value := config_maps.get(reference.get("name", ""), {}).get(reference.get("key", ""))) is not None:
-            variables[entry["name"]] = value.decode()
-        else:
-            unknown_names.append(entry["name"])
-    return variables, unknown_names
+def format_value(value: object) -> str:
+    """Return the text of a variable or a ConfigMap's key. Helm renders an unset value as null, which is empty."""
+    return "" if value is None else str(value).lower() if isinstance(value, bool) else str(value)

@@ -12,11 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from SageLibrary.application.spec.generated import check_relative_path
-from SageLibrary.application.spec.kuberay.config_maps import (
-    ConfigMaps,
-    read_variables,
-    write_volume,
-)
+from SageLibrary.application.spec.kuberay.config_maps import ConfigMaps, write_volume
+from SageLibrary.application.spec.kuberay.variables import HEAD_GROUP_NAME, NODE_GROUP_ENV_VAR, read_variables
 
 _QUANTITY_FACTORS = {
     "": 1.0,
@@ -48,6 +45,8 @@ class NodeGroup:
     volumes: dict[str, Path] = field(default_factory=dict)
     """The local copy of each mounted ConfigMap, by its path in the container."""
     ignored: list[str] = field(default_factory=list)
+    incomplete_variables: set[str] = field(default_factory=set)
+    """The names of the variables in which a ``$(NAME)`` could not be expanded."""
 
 
 def read_group(spec: Mapping[str, Any], config_maps: ConfigMaps, *, is_head: bool) -> NodeGroup:
@@ -71,8 +70,9 @@ def read_group(spec: Mapping[str, Any], config_maps: ConfigMaps, *, is_head: boo
     _add_start_parameters(group, spec.get("rayStartParams") or {})
     _add_resources(group, spec.get("resources") or {}, is_container=False)
     if labels := spec.get("labels"):
-        group.settings["labels"] = group.settings.get("labels", {}) | {key: str(labels[key]) for key in labels}
+        group.settings["labels"] = {key: str(labels[key]) for key in labels}
     _add_variables(group, container, config_maps)
+    group.ray_variables[NODE_GROUP_ENV_VAR] = HEAD_GROUP_NAME if is_head else str(group.name)
     volumes = {volume["name"]: volume for volume in pod.get("volumes") or ()}
     for entry in container.get("volumeMounts") or ():
         if directory := write_volume(volumes.get(entry["name"], {}), config_maps):
@@ -119,31 +119,41 @@ def _add_start_parameters(group: NodeGroup, parameters: Mapping[str, Any]) -> No
         if name in _NUMERIC_START_PARAMETERS:
             group.settings[name.replace("-", "_")] = parse_quantity(value)
         elif name == "resources":
-            group.settings["resources"] = group.settings.get("resources", {}) | _parse_mapping(value)
+            group.settings["resources"] = group.settings.get("resources", {}) | _parse_mapping(name, value)
         elif name == "labels":
-            group.settings["labels"] = _parse_mapping(value)
+            group.settings["labels"] = _parse_mapping(name, value)
         elif name == "system-config":  # Ray reads each of its keys from a variable too
             group.ray_variables |= {
                 f"RAY_{key}": item if isinstance(item, str) else json.dumps(item)
-                for key, item in _parse_mapping(value).items()
+                for key, item in _parse_mapping(name, value).items()
             }
         else:
             group.ignored.append(f"rayStartParams.{name}")
 
 
-def _parse_mapping(value: str) -> dict[str, Any]:
+def _parse_mapping(name: str, value: str) -> dict[str, Any]:
     """Parse JSON or ``a=b,c=d``. KubeRay passes the value through a shell, so it is usually quoted."""
     text = value if value.startswith("{") else " ".join(shlex.split(value))
     if text.startswith("{"):
-        return dict(json.loads(text))
+        try:
+            mapping = dict(json.loads(text))
+        except RecursionError:
+            raise ValueError(f"rayStartParams.{name} is nested too deeply") from None
+        except ValueError as error:
+            raise ValueError(f"rayStartParams.{name} is not JSON: {error}") from error
+        if name != "system-config" and any(isinstance(item, dict | list) for item in mapping.values()):
+            raise ValueError(f"rayStartParams.{name} is nested, but needs one plain value for each name")
+        return mapping
     return dict(entry.strip().partition("=")[::2] for entry in text.split(",") if entry)
 
 
 def _add_variables(group: NodeGroup, container: Mapping[str, Any], config_maps: ConfigMaps) -> None:
-    variables, unknown_names = read_variables(container, config_maps)
-    for name, value in variables.items():
+    variables = read_variables(container, config_maps)
+    unknown_names = list(variables.unknown_names)
+    for name, value in variables.values.items():
         if _CLUSTER_WIRING_PATTERN.fullmatch(name):
             unknown_names.append(name)
         else:
             (group.ray_variables if name.startswith("RAY_") else group.variables)[name] = value
     group.ignored += [f"variable {name}" for name in unknown_names]
+    group.incomplete_variables = variables.incomplete_names - set(unknown_names)

@@ -3,20 +3,33 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from sage_cli.yaml_reader import YamlError, YamlReader
-from sage_cluster.config.ray_yaml import RayYamlConstructor
+from sage_cli.yaml_reader import YamlError
 from SageLibrary.application.spec.kuberay.config_maps import read_config_map
+from SageLibrary.application.spec.kuberay.documents import (
+    CONFIG_MAP,
+    RAY_CLUSTER,
+    RAY_JOB,
+    RAY_SERVICE,
+    YAML_READER,
+    Document,
+    get_metadata,
+    read_documents,
+    share_namespace,
+)
 from SageLibrary.application.spec.kuberay.groups import NodeGroup, list_other_keys, read_group
+from SageLibrary.application.spec.kuberay.variables import RAY_SERVICE_TIMEOUTS
 from SageLibrary.application.spec.mounts import Mount
+from SageLibrary.application.spec.secrets import names_secret
 
-RAY_JOB, RAY_SERVICE = "RayJob", "RayService"
-_KIND_PATTERN = re.compile(r"""(?m)(?:^kind|"kind"): *["']?(\w+)""")
-_SPEC_KEYS = {"entrypoint", "runtimeEnvYAML", "serveConfigV2", "rayClusterSpec", "rayClusterConfig"}
+__all__ = ["RAY_JOB", "RAY_SERVICE", "Manifest", "read_manifest"]
+
+_RAY_IMAGE_PATTERN = re.compile(r"(?:^|/)(?P<maker>rayproject/|anyscale/)?ray(?:-ml|-llm)?:(?P<tag>2\.\d+\.\d+)")
+_SPEC_KEYS = {"entrypoint", "runtimeEnvYAML", "serveConfigV2"}
 _CLUSTER_KEYS = {"rayVersion", "headGroupSpec", "workerGroupSpecs", "gcsFaultToleranceOptions"}
 _JOB_RUNTIME_ENV_KEYS = {"pip", "uv", "env_vars", "working_dir"}
 
@@ -35,11 +48,23 @@ class Manifest:
     has_gcs_fault_tolerance: bool
     ignored: Sequence[str]
     """The settings of the manifest that a lab does not use."""
+    selected_cluster: str = ""
+    """The name of the RayCluster in a job's ``clusterSelector``."""
 
     @property
     def variables(self) -> dict[str, str]:
-        """The application's environment variables from all containers."""
+        """The application's environment variables from all containers. The last group that sets one wins."""
         return {name: value for group in self.groups for name, value in group.variables.items()}
+
+    @property
+    def driver_variables(self) -> dict[str, str]:
+        """The head's values that differ from `variables`, for a job's driver. A secret has one value everywhere."""
+        common = self.variables
+        return {
+            name: value
+            for name, value in (self.groups[0].variables if self.groups and self.kind == RAY_JOB else {}).items()
+            if value != common[name] and not names_secret(value) and not names_secret(common[name])
+        }
 
     @property
     def remote_working_directories(self) -> list[str]:
@@ -60,59 +85,46 @@ class Manifest:
 
 def read_manifest(path: Path) -> Manifest | None:
     """Return the first RayJob or RayService of a file, or None if it has no Kubernetes document. Raises ValueError."""
-    try:
-        documents = list(_split_documents(YamlReader().read_text(path)))
-    except OSError as error:
-        raise ValueError(f"{path} cannot be read: {error.strerror}") from error
-    kinds = [kind for kind, _ in documents]
-    if not (main := next((document for document in documents if document[0] in {RAY_JOB, RAY_SERVICE}), None)):
-        if "RayCluster" in kinds:
-            raise ValueError(f"{path} has a RayCluster, but no application; name a RayJob or a RayService")
+    documents = read_documents(path)
+    if not documents:
         return None
-    kinds.remove(main[0])
+    if not (main := next((one for one in documents if one["kind"] in {RAY_JOB, RAY_SERVICE}), None)):
+        kinds = [document["kind"] for document in documents]
+        if RAY_CLUSTER not in kinds and re.search(r"\bimport_path\b", YAML_READER.read_text(path)):
+            return None  # Serve ignores unknown keys of its config, such as 'kind'
+        kind = RAY_CLUSTER if RAY_CLUSTER in kinds else kinds[0]
+        raise ValueError(f"{path} has the document {kind}, but no application; name a RayJob or a RayService")
     try:
-        config_maps = [_parse(path, text) for kind, text in documents if kind == "ConfigMap"]
-        content_by_name = {(one.get("metadata") or {}).get("name", ""): read_config_map(one) for one in config_maps}
-        ignored = [f"the document {kind}" for kind in kinds if kind != "ConfigMap"]
-        return _build_manifest(path, _parse(path, main[1]), content_by_name, ignored)
+        return _build_manifest(path, main, [document for document in documents if document is not main])
     except YamlError:
         raise
-    except (AttributeError, LookupError, TypeError, ValueError) as error:
+    except (AttributeError, LookupError, OverflowError, RecursionError, TypeError, ValueError) as error:
         problem = f"it lacks {error}" if isinstance(error, KeyError) else str(error)
-        raise ValueError(f"{path} is not a valid {main[0]}: {problem}; check it with kubectl --dry-run") from error
+        raise ValueError(f"{path} is not a valid {main['kind']}: {problem}; check it with kubectl --dry-run") from error
 
 
-def _split_documents(text: str) -> Iterator[tuple[str, str]]:
-    """Yield the kind and the text of each Kubernetes document. Blank lines keep its line numbers."""
-    line_offset = 0
-    for document in re.split(r"(?m)^(?=---)", text.removeprefix("\ufeff")):
-        if match := _KIND_PATTERN.search(document):
-            yield match[1], "\n" * line_offset + document
-        line_offset += document.count("\n")
-
-
-def _parse(source: object, text: str) -> dict[str, Any]:
-    return dict(YamlReader(constructor_class=RayYamlConstructor).parse(str(source), text)[1] or {})
-
-
-def _build_manifest(
-    path: Path, document: Mapping[str, Any], config_maps: Mapping[str, Mapping[str, bytes]], ignored: Sequence[str]
-) -> Manifest:
+def _build_manifest(path: Path, document: Document, others: Sequence[Document]) -> Manifest:
     spec, is_job = document["spec"], document["kind"] == RAY_JOB
     config_key = "runtimeEnvYAML" if is_job else "serveConfigV2"
-    config = _parse(f"{path}, {config_key}", spec.get(config_key) or "" if is_job else spec[config_key])
-    cluster = spec.get("rayClusterSpec") or spec.get("rayClusterConfig") or {}
-    groups = [read_group(cluster.get("headGroupSpec") or {}, config_maps, is_head=True)] if cluster else []
-    groups += [read_group(one, config_maps, is_head=False) for one in cluster.get("workerGroupSpecs") or ()]
-    image_version = re.search(r"ray[\w-]*:(2\.\d+\.\d+)", groups[0].image if groups else "")
-    annotations = (document.get("metadata") or {}).get("annotations") or {}
+    config_text = spec.get(config_key) or "" if is_job else spec[config_key]
+    config = dict(YAML_READER.parse(f"{path}, {config_key}", config_text)[1] or {})
+    neighbours = [other for other in others if share_namespace(document, other)]
+    # KubeRay looks a selected cluster up by its name, not by labels, and then does not use the job's own.
+    if selected_name := str((spec.get("clusterSelector") or {}).get("ray.io/cluster") or ""):
+        owner = _index_by_name(neighbours, RAY_CLUSTER).get(selected_name, {})
+        cluster_key, cluster = "clusterSelector", owner["spec"] if owner else {}
+    else:
+        cluster_key = "rayClusterSpec" if spec.get("rayClusterSpec") else "rayClusterConfig"
+        owner, cluster = document, spec.get(cluster_key) or {}
+    groups = _read_groups(cluster, neighbours, is_service=not is_job)
+    annotations = get_metadata(owner, "annotations") or {}
     other_runtime_env_keys = list_other_keys(config, _JOB_RUNTIME_ENV_KEYS) if is_job else []
     ignored = [
-        *list_other_keys(spec, _SPEC_KEYS),
+        *list_other_keys(spec, {*_SPEC_KEYS, cluster_key}),
         *list_other_keys(cluster, _CLUSTER_KEYS),
         *(f"{config_key}.{key}" for key in other_runtime_env_keys),
         *(name for group in groups for name in group.ignored),
-        *ignored,
+        *(f"the document {other['kind']}" for other in others if other["kind"] != CONFIG_MAP and other is not owner),
     ]
     return Manifest(
         path,
@@ -120,8 +132,32 @@ def _build_manifest(
         (spec.get("entrypoint") or "").strip(),
         config,
         groups,
-        # Ray comes from the image; rayVersion only tells KubeRay about it.
-        image_version[1] if image_version else str(cluster.get("rayVersion") or ""),
-        "gcsFaultToleranceOptions" in cluster or str(annotations.get("ray.io/ft-enabled")).lower() == "true",
+        _find_ray_version(groups[0].image if groups else "", str(cluster.get("rayVersion") or "")),
+        cluster.get("gcsFaultToleranceOptions") is not None
+        or str(annotations.get("ray.io/ft-enabled")).lower() == "true",
         list(dict.fromkeys(ignored)),
+        selected_name,
     )
+
+
+def _index_by_name(documents: Sequence[Document], kind: str) -> dict[str, Document]:
+    return {get_metadata(document, "name") or "": document for document in documents if document["kind"] == kind}
+
+
+def _read_groups(cluster: Document, documents: Sequence[Document], *, is_service: bool) -> list[NodeGroup]:
+    config_maps = {name: read_config_map(one) for name, one in _index_by_name(documents, CONFIG_MAP).items()}
+    groups = [read_group(cluster.get("headGroupSpec") or {}, config_maps, is_head=True)] if cluster else []
+    groups += [read_group(one, config_maps, is_head=False) for one in cluster.get("workerGroupSpecs") or ()]
+    if is_service:
+        for group in groups:
+            group.ray_variables = RAY_SERVICE_TIMEOUTS | group.ray_variables
+    return groups
+
+
+def _find_ray_version(image: str, declared_version: str) -> str:
+    """Return the release in the image, or "" if it is unknown.
+
+    ``rayVersion`` installs nothing, so the tag of Ray's own image overrides it. A team's tag may be any version.
+    """
+    match = _RAY_IMAGE_PATTERN.search(image)
+    return match["tag"] if match and (match["maker"] or not declared_version) else declared_version
