@@ -210,6 +210,8 @@ promises:
   answer at least: 至少回答
   p99 at most: p99不超过
   answers within: 响应不超过
+  first token within: 首词元不超过
+  token gap at most: 词元间隔不超过
   replicas return within: 副本恢复不超过
   lose no write: 写入不丢失
   duplicate no write: 写入不重复

@@ -36,6 +36,7 @@ from SageLibrary.work.promise import (
     REPLICA_RECOVERY_PHRASE,
     Promise,
 )
+from SageLibrary.work.streams import FIRST_TOKEN_PHRASE, TOKEN_GAP_PHRASE
 
 EnumT = TypeVar("EnumT", bound=Enum)
 MIN_SUGGESTION_SIMILARITY = 0.4  # low, because one typo in a two-character word is already half of it
@@ -123,6 +124,7 @@ def parse_workload(text: str) -> Workload:
 def parse_promise(text: str) -> Promise:
     """对工作的要求：保持正确、什么也不丢、按文档失败、最多停顿 10 秒、至少回答 99.9 %、p99不超过 500 毫秒、
     副本恢复不超过 60 秒、写入不丢失、写入不重复、未见重复写入。
+    流式回答还可以要求：首词元不超过 2 秒、词元间隔不超过 1 秒。
     只针对一个请求时写作：search 响应不超过 200 毫秒，或 search：至少回答 99 %。
     """
     translations = load_translations().promises
@@ -146,6 +148,8 @@ def parse_promise(text: str) -> Promise:
         valid_values += [
             f"{translations[MAX_LATENCY_PHRASE]} 500 毫秒",
             f"{translations[REPLICA_RECOVERY_PHRASE]} 60 秒",
+            f"{translations[FIRST_TOKEN_PHRASE]} 2 秒",
+            f"{translations[TOKEN_GAP_PHRASE]} 1 秒",
         ]
         raise _make_unknown_value_error(text, "对工作的要求", valid_values) from None
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from statistics import median
 
 from sage_results.recording.work import Latency, RequestInterval, WorkloadStatistics
 from SageLibrary.work.checks import find_wrong_answers
 from SageLibrary.work.history import History, Request, RequestOutcome
+from SageLibrary.work.stalls import find_longest_service_stall
 
 RECOVERED_THROUGHPUT_FRACTION = 0.9
 """A workload counts as recovered once its throughput reaches this fraction of the throughput before the fault."""
@@ -33,7 +34,7 @@ def compute_workload_statistics(history: History, workload_name: str) -> Workloa
     count_by_outcome = Counter(request.outcome for request in requests)
     warm_up_end = _find_warm_up_end(history, workload_name)
     stall_start, stall_seconds = (
-        _find_longest_service_stall(requests, warm_up_end, end_time, history.baseline_latencies)
+        find_longest_service_stall(history, requests, warm_up_end, end_time)
         if workload_name in history.http_workload_names
         else _find_longest_stall(requests, warm_up_end, end_time)
     )
@@ -125,28 +126,6 @@ def _find_warm_up_end(history: History, workload_name: str) -> float:
             *(fault.injected for fault in history.faults),
         ]
     )
-
-
-def _find_longest_service_stall(
-    requests: Sequence[Request], warm_up_end: float, end_time: float, baseline: Mapping[str, Sequence[float]]
-) -> tuple[float, float]:
-    """Return the start time and the duration of a service's longest stall, ignoring the warm-up.
-
-    A stall begins when a request's answer is due: after the shortest latency without faults. It ends with the answer
-    to this request or to a later one of its kind. So one slow request is no stall, but a queue is.
-    """
-    longest_stall = end_time, 0.0
-    for recipient in {request.recipient for request in requests}:
-        own_requests = [request for request in requests if request.recipient == recipient]
-        answered = [request for request in own_requests if request.outcome is RequestOutcome.ANSWERED]
-        latencies = baseline.get(recipient) or [request.ended_at - request.sent_at for request in answered]
-        normal_latency, next_answer_time = min(latencies, default=0.0), end_time
-        for request in reversed(own_requests):
-            if request.outcome is RequestOutcome.ANSWERED:
-                next_answer_time = min(next_answer_time, request.ended_at)
-            due_time = max(request.sent_at + normal_latency, warm_up_end)
-            longest_stall = max(longest_stall, (due_time, next_answer_time - due_time), key=lambda stall: stall[1])
-    return longest_stall
 
 
 def _find_longest_stall(requests: Sequence[Request], warm_up_end: float, end_time: float) -> tuple[float, float]:

@@ -9,7 +9,7 @@ import json
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from pathlib import Path
 from typing import Any
@@ -18,6 +18,7 @@ from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsu
 from sage_lab.faults import FaultKind
 from sage_results.recording.events import Event, read_events
 from sage_results.recording.recording import Fault
+from SageLibrary.work.stream_record import StreamRecord, find_usual_endings
 
 NODE_ACTIVITY_EVENT, WARM_UP_ENDED_EVENT, TEST_BEGAN_EVENT = "ran", "warm", "test began"
 REPLICAS_RESTORED_EVENT, REPLICAS_MISSING_EVENT = "replicas returned", "replicas missing"
@@ -73,6 +74,18 @@ class Request:
     is_write: bool = False
     is_declined: bool = False
     """Whether the answer had an error status that the request accepts."""
+    stream: StreamRecord | None = None
+
+    @property
+    def responded_at(self) -> float:
+        """The time of a stream's first token, or else of the request's end."""
+        first_token = self.stream.first_token if self.stream else None
+        return self.ended_at if first_token is None else self.sent_at + first_token
+
+    @property
+    def wait_seconds(self) -> float:
+        """The seconds for which the client had nothing to show."""
+        return self.responded_at - self.sent_at
 
     @property
     def has_timed_out(self) -> bool:
@@ -166,6 +179,9 @@ class History:
     final_check: FinalCheck | None = None
     keeps_writes_in_replicas: bool = False
     """Whether the service forgets its writes with its replicas, even without faults."""
+    baseline_waits: dict[str, list[float]] = field(default_factory=dict)
+    """As ``baseline_latencies``, but a stream counts until its first token. Empty if no stream was recorded."""
+    baseline_streams: dict[str, list[StreamRecord]] = field(default_factory=dict)
 
     @property
     def was_disturbed(self) -> bool:
@@ -204,10 +220,16 @@ def make_replay_event(timestamp: float, robot_arguments: Iterable[object]) -> Ev
 def make_baseline_event(timestamp: float, baseline: History) -> Event:
     """Create a history event that holds the latencies of a service's run without faults."""
     latencies: dict[str, list[float]] = defaultdict(list)
+    waits: dict[str, list[float]] = defaultdict(list)
+    streams: dict[str, list[dict[str, Any]]] = defaultdict(list)
     for request in baseline.requests:
         if request.outcome is RequestOutcome.ANSWERED:
             latencies[request.recipient].append(round(request.ended_at - request.sent_at, 4))
-    return Event(timestamp, BASELINE_EVENT, "", {"latencies": dict(latencies)})
+            waits[request.recipient].append(round(request.wait_seconds, 4))
+            if request.stream:
+                streams[request.recipient].append(asdict(request.stream))
+    stream_details = {"waits": dict(waits), "streams": dict(streams)} if streams else {}
+    return Event(timestamp, BASELINE_EVENT, "", {"latencies": dict(latencies), **stream_details})
 
 
 def write_history(path: Path, events: Iterable[Event]) -> None:
@@ -258,7 +280,8 @@ def build_history(events: Sequence[Event]) -> History:
     )
     details_by_event_name = {event.name: event.details for event in events}
     final_check = details_by_event_name.get(FINAL_CHECK_EVENT)
-    return History(
+    baseline = details_by_event_name.get(BASELINE_EVENT, {})
+    history = History(
         requests,
         _collect_actor_lifetimes(events),
         tuple(
@@ -285,10 +308,44 @@ def build_history(events: Sequence[Event]) -> History:
         failed_check_messages=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED_EVENT),
         upgrade_start_time=last_time_by_event_name.get(UPGRADE_BEGAN_EVENT, math.inf),
         upgrade_end_time=last_time_by_event_name.get(UPGRADE_ENDED_EVENT, math.inf),
-        baseline_latencies=details_by_event_name.get(BASELINE_EVENT, {}).get("latencies", {}),
+        baseline_latencies=baseline.get("latencies", {}),
+        baseline_waits=baseline.get("waits", {}),
+        baseline_streams={
+            recipient: [StreamRecord(**stream) for stream in streams]
+            for recipient, streams in baseline.get("streams", {}).items()
+        },
         final_check=FinalCheck(**final_check["result"]) if final_check else None,
         keeps_writes_in_replicas=WRITES_IN_REPLICAS_EVENT in last_time_by_event_name,
     )
+    return _mark_unfinished_streams(history)
+
+
+def _mark_unfinished_streams(history: History) -> History:
+    """Turn each stream that lacks a final event of the baseline into a wrong answer.
+
+    An upgrade may change the final events. From its start on, those of the upgraded service are right too.
+    """
+    marked: dict[str, Request] = {}
+    for recipient, baseline in history.baseline_streams.items():
+        streams = [
+            (request, request.stream)
+            for request in history.requests
+            if request.stream and request.recipient == recipient and request.outcome is RequestOutcome.ANSWERED
+        ]
+        usual = find_usual_endings(baseline)
+        upgraded = find_usual_endings(stream for one, stream in streams if one.sent_at > history.upgrade_end_time)
+        for request, stream in streams:
+            is_upgraded = (
+                upgraded and request.ended_at >= history.upgrade_start_time and {*upgraded} <= {*stream.endings}
+            )
+            if (missing := [ending for ending in usual if ending not in stream.endings]) and not is_upgraded:
+                marked[request.id] = replace(
+                    request,
+                    expected_answer=f"a stream that ends with {' and '.join(missing)}",
+                    answer=f"a stream that stopped after {stream.event_count} events",
+                    upgrade_expected_and_actual=(),
+                )
+    return replace(history, requests=tuple(marked.get(request.id, request) for request in history.requests))
 
 
 def _collect_writes(requests: Sequence[Request], events: Iterable[Event]) -> tuple[WriteRecord, ...]:
@@ -344,6 +401,7 @@ def _build_request(
         tuple(end_details.get("upgraded", ())),
         start_details.get("write", False),
         end_details.get("declined", False),
+        StreamRecord(**end_details["stream"]) if "stream" in end_details else None,
     )
 
 

@@ -15,7 +15,7 @@ from SageLibrary.arguments.http_call import REQUEST_NAME_PATTERN
 from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 from SageLibrary.waiting import scale_seconds
-from SageLibrary.work import writes
+from SageLibrary.work import streams, writes
 from SageLibrary.work.checks import (
     CORRECTNESS_CHECKS,
     Stall,
@@ -86,6 +86,7 @@ class Promise:
     ``answer at least 99 %``, ``p99 at most 500 ms`` (any percentile of the latency), ``replicas return within 60 s``,
     ``lose no write``, ``duplicate no write``, or ``show no duplicate``. For one named request of a service, write
     ``search answers within 200 ms`` or ``search: p99 at most 200 ms``.
+    For streamed answers, write ``first token within 2 s`` or ``token gap at most 1 s``.
     """
 
     phrase: str
@@ -98,6 +99,8 @@ class Promise:
     """The only request that the requirement is about, if any."""
     warning: str = field(default="", compare=False)
     """A likely mistake in the text, which is valid nevertheless."""
+    token_limit: tuple[str, timedelta] | None = None
+    """The phrase that names a time within each stream, and the limit of that time."""
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -111,7 +114,8 @@ class Promise:
             )
         if match := re.fullmatch(rf"({REQUEST_NAME_PATTERN}): ?(\D.*)", phrase):
             promise, name = cls.parse(match[2]), match[1].strip()
-            if not (promise.percent or promise.max_stall_duration is not None or promise.phrase == "lose nothing"):
+            has_limit = promise.percent or promise.token_limit or promise.max_stall_duration is not None
+            if not (has_limit or promise.phrase == "lose nothing"):
                 raise ValueError(f"'{promise}' applies to the whole service; remove '{name}:'")
             return replace(promise, phrase=f"{name}: {promise}", request_name=name)
         return cls._parse_general(phrase, text)
@@ -131,6 +135,10 @@ class Promise:
         if match := re.fullmatch(rf"{REPLICA_RECOVERY_PHRASE} (.+)", phrase):
             limit = parse_timedelta(match[1])
             return cls(f"{REPLICA_RECOVERY_PHRASE} {limit.total_seconds():g} s", max_replica_recovery_time=limit)
+        if match := re.fullmatch(rf"({streams.FIRST_TOKEN_PHRASE}|{streams.TOKEN_GAP_PHRASE}) (.+)", phrase):
+            limit = parse_timedelta(match[2])
+            phrase = f"{match[1]} {limit.total_seconds():g} s"
+            return cls(phrase, token_limit=(match[1], limit), warning=_warn_of_bare_number(match[2]))
         example_phrases = [
             *CHECK_BY_PROMISE_PHRASE,
             f"{MAX_STALL_PHRASE} 10 s",
@@ -138,6 +146,8 @@ class Promise:
             f"{MAX_LATENCY_PHRASE} 500 ms",
             f"{MAX_ANSWER_TIME_PHRASE} 2 s",
             f"{REPLICA_RECOVERY_PHRASE} 60 s",
+            f"{streams.FIRST_TOKEN_PHRASE} 2 s",
+            f"{streams.TOKEN_GAP_PHRASE} 1 s",
         ]
         raise ValueError(
             f"unknown promise '{text}'{format_suggestion(text, example_phrases)} Promises are: "
@@ -155,6 +165,9 @@ class Promise:
     def find_violations(self, history: History, workload_stats: Sequence[WorkloadStatistics]) -> list[Violation]:
         """Return the violations of this requirement in a request history."""
         subject = self.request_name and f"'{self.request_name}'"
+        if self.token_limit:
+            phrase, limit = self.token_limit
+            return list(streams.find_late_tokens(history, phrase, scale_seconds(limit)))
         if self.max_latency is not None:
             return list(_find_latency_violations(history, self.percent, scale_seconds(self.max_latency), subject))
         if self.max_replica_recovery_time is not None:
@@ -183,12 +196,22 @@ class Promise:
             )
         if self.phrase == BE_RIGHT_PHRASE and not _list_compared_requests(history):
             return f"'{self}' has nothing to compare: no answered request names its right answer"
+        return self._describe_missing_feature(history)
+
+    def _describe_missing_feature(self, history: History) -> str:
+        if self.token_limit and not any(request.stream for request in history.requests):
+            return (
+                f"'{self}' applies to no request: no answer was streamed; "
+                f"ask for a stream, or use '{MAX_LATENCY_PHRASE}'"
+            )
         if self.max_replica_recovery_time is not None and history.replicas_restored_at is None:
             return f"'{self}' applies only to a Ray Serve application"
         return ""
 
     def describe_counts(self, history: History, workload_stats: Sequence[WorkloadStatistics]) -> str:
         """Describe what was measured for this requirement, whether it held or not."""
+        if self.token_limit:
+            return streams.describe_streams(history, self.token_limit[0])
         if self.max_latency is not None:
             percentiles = (_compute_latency_percentile(history, name, self.percent) for name in history.start_times)
             seconds, count = max(percentiles, default=(0.0, 0))
@@ -230,6 +253,7 @@ def _list_compared_requests(history: History) -> list[Request]:
         and (
             request.expected_answer is not None
             or request.upgrade_expected_and_actual
+            or (request.stream and request.stream.endings and request.recipient in history.baseline_streams)
             or is_answered_by_counter_actor(request)
         )
     ]

@@ -26,6 +26,7 @@ from SageLibrary.work.promise import (
     MIN_ANSWERED_PERCENT_PHRASE,
     REPLICA_RECOVERY_PHRASE,
 )
+from SageLibrary.work.streams import FIRST_TOKEN_PHRASE, TOKEN_GAP_PHRASE
 
 TARGET_DESCRIPTIONS = {
     "the head": "The head node.",
@@ -54,6 +55,8 @@ PROMISE_DESCRIPTIONS = {
     "'p99 at most 500 ms'.",
     MAX_ANSWER_TIME_PHRASE: "Every request, or every one of a name, is answered this fast: "
     "'search answers within 200 ms'.",
+    FIRST_TOKEN_PHRASE: "No streamed answer waits longer for its first token: 'first token within 2 s'.",
+    TOKEN_GAP_PHRASE: "No streamed answer waits longer for its next token, or for its end: 'token gap at most 1 s'.",
     REPLICA_RECOVERY_PHRASE: "A service has all its replicas this soon after the fault ends: "
     "'replicas return within 60 s'.",
     "lose no write": "Every write that a service acknowledged can be read back afterwards.",

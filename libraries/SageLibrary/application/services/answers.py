@@ -58,7 +58,8 @@ class AnswerChecker:
         latencies = []
         for template, probe in chain(self._failed_probes, self._generate_probes(rounds)):
             start_time, responses = time.monotonic(), self._send_with_retries(probe)
-            latencies.append(time.monotonic() - start_time)
+            first_token = stream.make_record().first_token if (stream := responses[-1].stream) else None
+            latencies.append(first_token or time.monotonic() - start_time)
             problems = [probe.describe_response_problem(one, is_upgraded=self._is_upgraded) for one in responses]
             first_tries[template].append(problems[0])
             if problems[-1]:

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import math
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import Sequence
 from itertools import pairwise
 from statistics import median
 
 from sage_results.recording.advice import append_advice
 from SageLibrary.waiting import scale_seconds
-from SageLibrary.work.history import History, RequestOutcome
+from SageLibrary.work.history import History, Request, RequestOutcome
 from SageLibrary.work.judge import WorkloadEvaluation
 from SageLibrary.work.promise import Promise
+from SageLibrary.work.stalls import find_usual_maximum, find_usual_times
 
 MAX_LATENCY_GROWTH_PER_SECOND = 0.1
 """The maximum latency increase per second of traffic. Faster growth means that the service cannot keep up."""
@@ -20,25 +24,38 @@ QUEUE_DETECTION_MARGIN_SECONDS = 2.0
 A request counts as queued if its delay exceeds twice the longest gap between answers plus this margin.
 """
 CONGESTION_THRESHOLD_FRACTION = 0.1
+MIN_TREND_SCORE = 2.75
+"""The Mann-Kendall score of a real trend. Six rising latencies reach it, and 0.3 % of random series."""
+LONG_ANSWER_SECONDS = 2.0
+LONG_BASELINE_REQUESTS, MAX_BASELINE_SECONDS = 24, 60.0
+
+
+def choose_baseline_seconds(sample: History, rate: float) -> float:
+    """Return how long a service with long answers must be measured, or 0 if the answers in ``sample`` are short.
+
+    The load is full only when the first long answers end, and their range shows only in many of them.
+    """
+    latencies = [request.ended_at - request.sent_at for request in sample.requests]
+    if find_usual_maximum(latencies) <= scale_seconds(LONG_ANSWER_SECONDS):
+        return 0.0
+    seconds = max(2 * max(latencies), scale_seconds(LONG_BASELINE_REQUESTS / rate))
+    return min(seconds, scale_seconds(MAX_BASELINE_SECONDS))
 
 
 def describe_overload(history: History, rate: float) -> str:
     """Return a message that suggests a lower ``rate`` if the service was overloaded, or else an empty string."""
     requests = sorted(history.requests, key=lambda request: request.sent_at)
     failed_requests = [request for request in requests if request.outcome is not RequestOutcome.ANSWERED]
-    requests_per_window = max(len(requests) // 3, 1)
-    early_latency, late_latency = (
-        median(request.ended_at - request.sent_at for request in window_requests)
-        for window_requests in (requests[:requests_per_window], requests[-requests_per_window:])
-    )
-    seconds_between_windows = requests[-requests_per_window].sent_at - requests[0].sent_at
     if len(failed_requests) > MAX_FAILED_REQUEST_FRACTION * len(requests):
         symptom = (
             f"{len(failed_requests)} of {len(requests)} failed with {failed_requests[0].error_type or 'no answer'}"
         )
-    elif late_latency - early_latency > MAX_LATENCY_GROWTH_PER_SECOND * seconds_between_windows:
-        symptom = f"the latency grew from {early_latency:.1f} s to {late_latency:.1f} s"
     else:
+        latencies, waits = [one.ended_at - one.sent_at for one in requests], [one.wait_seconds for one in requests]
+        symptom = _describe_growth("latency", requests, latencies) or _describe_growth(
+            "time to the first token", requests, waits
+        )
+    if not symptom:
         return ""
     throughput = (
         scale_seconds(1)
@@ -51,6 +68,24 @@ def describe_overload(history: History, rate: float) -> str:
     )
 
 
+def _describe_growth(name: str, requests: Sequence[Request], seconds: Sequence[float]) -> str:
+    """Describe the growth of the requests' ``seconds``, if it is steep and their variation does not explain it."""
+    window = max(len(requests) // 3, 1)
+    early, late = median(seconds[:window]), median(seconds[-window:])
+    is_steep = late - early > MAX_LATENCY_GROWTH_PER_SECOND * (requests[-window].sent_at - requests[0].sent_at)
+    return f"the {name} grew from {early:.1f} s to {late:.1f} s" if is_steep and _has_rising_trend(seconds) else ""
+
+
+def _has_rising_trend(values: Sequence[float]) -> bool:
+    """Apply the Mann-Kendall test, which compares the numbers of rising and falling pairs."""
+    earlier: list[float] = []
+    balance, count = 0, len(values)
+    for value in values:
+        balance += bisect_left(earlier, value) - (len(earlier) - bisect_right(earlier, value))
+        insort(earlier, value)
+    return balance > MIN_TREND_SCORE * math.sqrt(count * (count - 1) * (2 * count + 5) / 18)
+
+
 def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
     """Return advice if a service test failed only because requests queued up, or else an empty string.
 
@@ -61,18 +96,20 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
     an empty string is returned.
     """
     requests, final_check = evaluation.history.requests, evaluation.history.final_check
-    latencies = [
-        request.ended_at - request.sent_at for request in requests if request.outcome is RequestOutcome.ANSWERED
-    ]
-    answer_times = sorted(request.ended_at for request in requests if request.outcome is RequestOutcome.ANSWERED)
+    answered = [request for request in requests if request.outcome is RequestOutcome.ANSWERED]
+    latencies = [request.wait_seconds for request in answered]
+    answer_times = sorted(request.responded_at for request in answered)
+    usual_times = [find_usual_times(evaluation.history, name) for name in {one.recipient for one in answered}]
+    usual_latency = max((usual.fastest + usual.spread for usual in usual_times), default=0.0)
     longest_gap = max((later - earlier for earlier, later in pairwise(answer_times)), default=0.0)
-    max_normal_latency = min(latencies, default=0.0) + 2 * longest_gap + QUEUE_DETECTION_MARGIN_SECONDS
+    max_normal_latency = usual_latency + 2 * longest_gap + QUEUE_DETECTION_MARGIN_SECONDS
     queued_count = sum(latency > max_normal_latency for latency in latencies)
     timeout_count = sum(request.has_timed_out for request in requests)
     has_only_timing_violations = evaluation.violations and all(
         violation.is_time_limit_violation for violation in evaluation.violations
     )
-    has_latency_limit = any(Promise.parse(text).max_latency is not None for text in evaluation.history.promise_phrases)
+    promises = map(Promise.parse, evaluation.history.promise_phrases)
+    has_latency_limit = any(promise.max_latency is not None or promise.token_limit for promise in promises)
     if (
         not has_only_timing_violations
         or has_latency_limit

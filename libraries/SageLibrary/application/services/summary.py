@@ -9,8 +9,9 @@ from dataclasses import asdict
 from sage_results.recording.row_result import SECONDS, Figure, merge_promises
 from sage_results.recording.work import WorkloadStatistics
 from SageLibrary.application.services.request_mix import RequestMix
-from SageLibrary.work import writes
+from SageLibrary.work import streams, writes
 from SageLibrary.work.checks import find_wrong_answers
+from SageLibrary.work.history import History
 from SageLibrary.work.judge import WorkloadEvaluation
 from SageLibrary.work.promise_results import format_promise_lines
 
@@ -34,6 +35,9 @@ def summarize_service_test(request_mix: RequestMix, evaluations: Sequence[Worklo
     parts = [
         f"{answered_counts_text} requests {outcome}, longest stall {max(stats.stall for stats in all_stats):.1f} s"
     ]
+    stream_figures = [figure for one in evaluations for figure in _list_stream_figures(one.history)]
+    for name in dict.fromkeys(figure.name for figure in stream_figures):
+        parts[0] += f", {name} {max(figure.value for figure in stream_figures if figure.name == name):.1f} s"
     if declined_count := sum(request.is_declined for one in evaluations for request in one.history.requests):
         parts.append(f"{declined_count} got an accepted error status")
     last_history = evaluations[-1].history
@@ -64,6 +68,7 @@ def list_service_figures(stats: WorkloadStatistics, evaluation: WorkloadEvaluati
             Figure(f"{name} latency", seconds, SECONDS, normal.get(name))
             for name, seconds in (asdict(stats.latency) if stats.latency else {}).items()
         ),
+        *_list_stream_figures(evaluation.history),
     ]
     if acknowledged := [write for write in evaluation.history.writes if write.is_acknowledged]:
         figures += [
@@ -71,3 +76,16 @@ def list_service_figures(stats: WorkloadStatistics, evaluation: WorkloadEvaluati
             Figure("writes read back", sum(bool(write.copy_count) for write in acknowledged)),
         ]
     return figures
+
+
+def _list_stream_figures(history: History) -> list[Figure]:
+    baseline = [stream for records in history.baseline_streams.values() for stream in records]
+    normal = {
+        streams.FIRST_TOKEN_PHRASE: max((stream.first_token or 0.0 for stream in baseline), default=None),
+        streams.TOKEN_GAP_PHRASE: max((stream.longest_gap for stream in baseline), default=None),
+    }
+    return [
+        Figure(name, max(seconds for seconds, _ in times), SECONDS, normal[phrase])
+        for phrase, name in streams.FIGURE_NAME_BY_PHRASE.items()
+        if (times := streams.measure_streams(history, phrase))
+    ]

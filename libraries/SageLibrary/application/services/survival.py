@@ -25,7 +25,7 @@ from SageLibrary.application.components import (
 )
 from SageLibrary.application.coverage import FaultCoverage
 from SageLibrary.application.services.answers import AnswerChecker
-from SageLibrary.application.services.capacity import describe_congestion, describe_overload
+from SageLibrary.application.services.capacity import choose_baseline_seconds, describe_congestion, describe_overload
 from SageLibrary.application.services.deployment import (
     FIRST_RESPONSE_TIMEOUT_SECONDS,
     REPLICA_RECOVERY_TIMEOUT_SECONDS,
@@ -227,15 +227,24 @@ class ServedApplication:
                 SCALE_UP_TIMEOUT_SECONDS if self._deployment.status.uses_autoscaling else WARM_UP_TIMEOUT_SECONDS
             )
         )
+        rate = self._request_mix.rate
+        seconds = short_seconds = scale_seconds(max(MIN_BASELINE_SECONDS, MIN_BASELINE_REQUESTS / rate))
         while True:
             traffic_generator = TrafficGenerator(
                 self._request_mix, self._deployment.choose_endpoint(), self._write_verifier
             )
             try:
-                time.sleep(scale_seconds(max(MIN_BASELINE_SECONDS, MIN_BASELINE_REQUESTS / self._request_mix.rate)))
+                time.sleep(seconds)
             finally:
                 baseline = history.build_history(traffic_generator.stop())
-            if not describe_overload(baseline, self._request_mix.rate) or deadline.has_expired():
+            is_overloaded, needed_seconds = (
+                bool(describe_overload(baseline, rate)),
+                choose_baseline_seconds(baseline, rate),
+            )
+            if not is_overloaded and seconds == short_seconds < needed_seconds:
+                logger.info(f"{KEYWORD_PROGRESS_PREFIX}measuring its long answers for {needed_seconds:.0f} s")
+                seconds = needed_seconds
+            elif not is_overloaded or deadline.has_expired():
                 return baseline
 
     def _check_baseline(self, promises: Sequence[Promise]) -> None:

@@ -5,11 +5,13 @@ from __future__ import annotations
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict
+from functools import partial
 from itertools import count
 
 from sage_results.recording.events import Event
 from SageLibrary.application.services.capacity import MAX_FAILED_REQUEST_FRACTION
-from SageLibrary.application.services.probe import REQUEST_TIMEOUT_SECONDS, Endpoint, Probe
+from SageLibrary.application.services.probe import MAX_ANSWER_SECONDS, Endpoint, Probe
 from SageLibrary.application.services.read_back import SentWrite, WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.request_template import RequestTemplate
@@ -37,9 +39,7 @@ class TrafficGenerator:
         self._outcomes: list[tuple[float, bool]] = []
         """The time at which each finished request was sent, and whether it was answered."""
         self._request_numbers, self._template_lock = count(1), threading.Lock()
-        self._pool = ThreadPoolExecutor(
-            max_workers=int(request_mix.rate * REQUEST_TIMEOUT_SECONDS) + MAX_EXTRA_REQUESTS
-        )
+        self._pool = ThreadPoolExecutor(max_workers=int(request_mix.rate * MAX_ANSWER_SECONDS) + MAX_EXTRA_REQUESTS)
         self._stop_requested = threading.Event()
         self._record_event("begun", is_service=True)
         self._sender_thread = threading.Thread(target=self._send_until_stopped, name="traffic", daemon=True)
@@ -100,23 +100,18 @@ class TrafficGenerator:
         self._outcomes.append((sent_at, probe.accepts(response)))
         if probe.read_back_call:
             self.writes.append(SentWrite(request_label, template, probe, response))
+        stream_details = {"stream": asdict(response.stream.make_record())} if response.stream else {}
+        record = partial(self._record_event, request=request_label, **stream_details)
         if not probe.accepts(response):
             is_serve_error = response.status in SERVE_ERROR_STATUSES
-            self._record_event(
-                "failed",
-                request=request_label,
-                error=response.status_or_error,
-                said=response.body_end_excerpt,
-                by_ray=is_serve_error,
-            )
+            record("failed", error=response.status_or_error, said=response.body_end_excerpt, by_ray=is_serve_error)
             return
 
         if probe.is_declined(response):
-            self._record_event("answered", request=request_label, expects=None, declined=True)
+            record("answered", expects=None, declined=True)
             return
-        if missing_field := probe.describe_missing_field(response):
-            answer = f"the body {response.body_start_excerpt}"
-            self._record_event("answered", request=request_label, expects=missing_field, answer=answer)
+        if missing_part := probe.describe_missing_part(response):
+            record("answered", expects=missing_part, answer=f"the body {response.body_start_excerpt}")
             return
 
         def describe_answer(expected_text: str) -> str:
@@ -132,12 +127,7 @@ class TrafficGenerator:
             if expected_text_after_upgrade != probe.expected_text
             else {}
         )
-        self._record_event(
-            "answered",
-            request=request_label,
-            answer=describe_answer(probe.expected_text),
-            **upgrade_details,
-        )
+        record("answered", answer=describe_answer(probe.expected_text), **upgrade_details)
 
     def _record_event(self, event: str, **details: object) -> None:
         self._events.append(Event(time.monotonic(), event, "", {"work": self._request_mix.name, **details}))
