@@ -47,6 +47,11 @@ Ray Serve Responses Stay Correct Under Faults
     disk full    a node with a replica    5 s    lose nothing    p99 at most 2 s
     rolling restart    all workers    0 s    answer at least 95 %    stall at most 5 s
 
+Token Streams Recover From A Lost Engine
+    Given Serve The Chat    chat:app
+    Then Service Should Survive    worker process killed    a node with a replica    0 s
+    ...    first token within 30 s    token gap at most 10 s
+
 Ray Data Yields Each Row Exactly Once
     [Tags]    batch
     [Setup]    Submit The Data Job
@@ -88,6 +93,11 @@ A Fix Is Suggested If A Service With One Replica Fails
     Then Run Keyword And Expect Error    *Prices has one replica: set num_replicas to 2*
     ...    Service Should Survive    power cut    a node with a GPU    10 s    stall at most 5 s
 
+Streams Of Error Events Fail A Service With A Dead Engine
+    Given Serve The Chat    chat:fragile
+    Then Run Keyword And Expect Error    *an error event*the engine is dead*check_health*
+    ...    Service Should Survive    worker process killed    a node with a replica    0 s
+
 Ray Data Failure Report Suggests Enabling Retries
     Given Submit The Data Job    --max-retries 0
     Then Run Keyword And Expect Error    *give it max_retries*
@@ -127,6 +137,11 @@ Job Survives Simultaneous Faults On Workers Selected By Label And By Name
 
 
 *** Keywords ***
+Serve The Chat
+    [Documentation]    The expected word spans two tokens.
+    [Arguments]    ${application}
+    Serve Application    ${application}    working_dir=chat    ask=POST /v1/chat/completions    expect=Paris    rate=4
+
 Submit The Data Job
     [Documentation]    Several files, an argument and a requirements file.
     [Arguments]    ${options}=${EMPTY}

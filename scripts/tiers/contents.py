@@ -23,6 +23,7 @@ APPLICATION_ROWS = (
     "A Service Survives A Killed Raylet",
     "A Service Loses No Writes When Its Database Is Killed",
     "A Job Survives A Killed Raylet",
+    "Token Streams Recover From A Lost Engine",
     "Ray Data Yields Each Row Exactly Once: raylet killed",
     "Ray Train Resumes From The Last Checkpoint: raylet killed",
     "Ray Tune Finishes Every Trial: raylet killed",
