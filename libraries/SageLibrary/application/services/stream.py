@@ -13,6 +13,7 @@ from SageLibrary.redaction import redact
 from SageLibrary.work.stream_record import StreamRecord
 
 ERROR_EVENT, MALFORMED_EVENT = "an error event", "a malformed event"
+MAX_FIRST_TOKEN_BYTES = 1024
 _JSON_LINES_TYPE_PATTERN = re.compile(r"nd-?json|json-?l|stream\+json")
 _OPENAI_PATH_PATTERN = re.compile(r"/(chat/completions|v1/completions|v1/responses)/?(\?|$)")
 
@@ -43,7 +44,7 @@ class Stream:
         self._has_choices = self._has_id = self._has_fields = self._follows_return = self._is_done = False
         self._line, self._name, self._data = bytearray(), "", list[str]()
         self._chunk_times: list[float] = []
-        self._seconds = 0.0
+        self._seconds, self._first_chunk_size = 0.0, 0
         self._error: str | None = None
         self._malformed: str | None = None
 
@@ -53,7 +54,9 @@ class Stream:
 
     @property
     def is_streamed(self) -> bool:
-        return self.has_events or (self._is_chunked and not self._is_document)
+        """Whether the body came piece by piece, or not at all. Serve sends ordinary answers as one chunk."""
+        is_one_piece = len(self._chunk_times) == 1 or self._first_chunk_size > MAX_FIRST_TOKEN_BYTES
+        return self.has_events or (self._is_chunked and not self._is_document and not is_one_piece)
 
     @property
     def _is_openai(self) -> bool:
@@ -96,6 +99,7 @@ class Stream:
         self._seconds = seconds
         if chunk.strip():
             self._chunk_times.append(seconds)
+            self._first_chunk_size = self._first_chunk_size or len(chunk)
         rest = chunk.removeprefix(b"\n") if self._follows_return else chunk
         self._follows_return = chunk.endswith(b"\r")
         for part in rest.splitlines(keepends=True):

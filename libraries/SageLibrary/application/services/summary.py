@@ -79,6 +79,8 @@ def list_service_figures(stats: WorkloadStatistics, evaluation: WorkloadEvaluati
 
 
 def _list_stream_figures(history: History) -> list[Figure]:
+    if not any(request.stream and request.stream.event_count for request in history.requests):
+        return []
     baseline = [stream for records in history.baseline_streams.values() for stream in records]
     normal = {
         streams.FIRST_TOKEN_PHRASE: max((stream.first_token or 0.0 for stream in baseline), default=None),

@@ -110,7 +110,8 @@ def test_a_stream_fails_if_the_openai_client_raises_and_else_has_its_text(server
                 assert outcome == "failed", parts
             else:
                 assert outcome != "failed", parts
-                assert response.stream.text == "".join(one.delta.content for part in received for one in part.choices)
+                text = response.stream.text if response.stream else ""
+                assert text == "".join(one.delta.content for part in received for one in part.choices)
     assert 40 < raised_count < 160
 
 
@@ -168,6 +169,13 @@ def test_tokens_delay_the_timeout_until_a_limit(server, monkeypatch, limits):
     for name, limit in limits.items():
         monkeypatch.setattr(probe, name, limit)
     assert ask(server, [token("a"), 0.01] * 1000)[1].error == probe.ENDLESS_ANSWER
+
+
+@pytest.mark.parametrize(
+    ("chunks", "is_stream"), [([b"Paris"], False), ([b"a" * 200_000], False), ([b"a", b"b"], True)]
+)
+def test_an_ordinary_answer_in_one_chunk_is_no_stream(server, chunks, is_stream):
+    assert bool(ask(server, chunks, "text/plain")[1].stream) == is_stream
 
 
 def test_announcements_and_keep_alives_are_no_tokens():
