@@ -33,6 +33,12 @@ class ScenarioRow:
     """The version of the service to deploy while the fault is being tested."""
     request_rate: float | None = None
     """The requests per second for a service, instead of its own rate."""
+    times: int = 1
+    """The number of injections during one run of a job."""
+
+    @property
+    def is_moment_chosen(self) -> bool:
+        return bool(self.concurrent_operation) or self.trigger != Moment()
 
     def format_cells(self, *extra_cells: object) -> list[str]:
         """Format the row as a list of escaped cells for a Robot suite.
@@ -40,13 +46,14 @@ class ScenarioRow:
         For example: ``["power cut", "worker-1", "5 s", *extra_cells, "when=2 s"]``. ``extra_cells`` holds the cells
         that name the workload and the conditions that the workload must meet.
         """
-        trigger = self.trigger if self.concurrent_operation or self.trigger != Moment() else ""
+        trigger = self.trigger if self.is_moment_chosen else ""
         named_arguments: dict[str, object] = {
             "during": self.concurrent_operation,
             "when": trigger,
             "upgrade": self.upgrade_version,
             "check": self.check_after_recovery,
             "rate": f"{self.request_rate:g}" if self.request_rate else "",
+            "times": self.times if self.times > 1 else "",
         }
         named_arguments |= {"check_during": self.check_during_fault, **self.options}
         cells = [self.faults, self.target, f"{self.fault_duration.total_seconds():g} s", *extra_cells]

@@ -19,7 +19,7 @@ from SageLibrary.application.spec.job import Job, problem_of
 from SageLibrary.application.spec.secrets import warn_of_exposed_secrets
 from SageLibrary.application.spec.sources import parse_env_assignments
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
-from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.faults import NO_FAULT, Faults
 from SageLibrary.arguments.moment import NO_DELAY, Moment
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
@@ -37,6 +37,18 @@ def _build_job(arguments: Mapping[str, Any]) -> Job:
 def _check_job(arguments: Mapping[str, Any]) -> Job:
     warn_of_exposed_secrets(parse_env_assignments(arguments["environment"]))
     return _build_job(arguments)
+
+
+def _check_times(faults: Faults, times: int) -> None:
+    if times < 1:
+        raise ValueError(f"times= must be 1 or more, not {times}")
+    if times > 1 and (faults == NO_FAULT or FaultKind.LOST_FOR_GOOD in faults.names):
+        raise ValueError(f"'{faults}' cannot be repeated; leave times= out, or choose a fault such as 'power cut'")
+
+
+def _check_row(arguments: Mapping[str, Any]) -> None:
+    check_fault_arguments(arguments)
+    _check_times(Faults.parse(arguments["kind"]), arguments["times"])
 
 
 class OwnJobKeywords(Component):
@@ -81,7 +93,7 @@ class OwnJobKeywords(Component):
         return submitted_job.baseline_result.output
 
     @keyword(tags=make_fault_tags())
-    @with_argument_check(check_fault_arguments)
+    @with_argument_check(_check_row)
     def job_should_survive(
         self,
         kind: Faults,
@@ -92,6 +104,7 @@ class OwnJobKeywords(Component):
         when: Moment = NO_DELAY,
         check: str = "",
         check_during: str = "",
+        times: int = 1,
         **options: str,
     ) -> None:
         """Reruns the job from `Submit Job`, and injects a fault while it has tasks or actors on the target.
@@ -102,12 +115,19 @@ class OwnJobKeywords(Component):
         tasks or actors. For the other arguments, see `Work Should Survive`. For ``check`` and ``check_during``, see
         `Service Should Survive`.
 
+        Ray Train and Tune get the fault after a first checkpoint, and must resume. ``times`` repeats the fault during
+        one run, whenever the nodes are repaired and the job works again.
+
+        | Job Should Survive | raylet killed | the busiest worker | 0 s | times=3 |
         | Job Should Survive | power cut | the busiest worker | 5 s | same output | finish within 2 min |
         | Job Should Survive | rolling restart | all workers | 0 s |
         """
         if not self._jobs:
             raise AssertionError("there is no job; use 'Submit Job' first, in this test or in the suite's setup")
-        scenario_row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options, check, check_during)
+        scenario_row = ScenarioRow(
+            Faults.parse(kind), target, lasting, during, when, options, check, check_during, times=times
+        )
+        _check_times(scenario_row.faults, times)
         self.add_to_message(f"{scenario_row.faults}: {self._jobs[-1].check_survival(scenario_row, should)}")
 
     @keyword

@@ -25,6 +25,11 @@ def fit_notice(row: ScenarioRow, run_seconds: float) -> tuple[ScenarioRow, list[
     return replace(row, options={**row.options, "notice": notice}), [advice]
 
 
+def get_impact_time(fault: Fault) -> float:
+    """Return the time until which the job could work, and save its state. For an eviction, the notice ends then."""
+    return fault.effective if fault.kind == FaultKind.EVICTED and fault.effective is not None else fault.injected
+
+
 def drop_components_that_ended(components: set[Component], fault: Fault, run: JobRun) -> set[Component]:
     """Return the components without the actors and placement groups that ended during the notice of an eviction.
 

@@ -128,11 +128,12 @@ class OutcomeCounts:
         return {name for name in baseline.tasks_that_raised if call_counts[name] != baseline_call_counts[name]}
 
     def find_unnoticed_actor_deaths(self, baseline: OutcomeCounts) -> set[str]:
-        """Return the class names of actors that died permanently without causing any call to fail.
+        """Return the class names of actors that died permanently without leaving any call failed or unfinished.
 
         The application never saw these actors die, so its error handling was not tested.
         """
-        return set(self.dead_actors - baseline.dead_actors) - {name.rpartition(".")[0] for name in self.failed_tasks}
+        busy_actors = {name.rpartition(".")[0] for name in self.failed_tasks + self.unfinished_tasks}
+        return set(self.dead_actors - baseline.dead_actors) - busy_actors
 
     def describe_losses(self, baseline: OutcomeCounts) -> str:
         """Return notes about lost work and about dead or restarted actors, to append to a success message."""

@@ -93,6 +93,11 @@ class ResultContent:
             differences[mask_numbers(name)].subtract(theirs[name])
         return next((name for name in changed if any(differences[mask_numbers(name)].values())), "")
 
+    def is_duplicated_in(self, other: ResultContent) -> bool:
+        """Return whether ``other`` is longer, and has some of these items more often."""
+        extra_counts = Counter(other.items) - Counter(self.items)
+        return len(other.items) > len(self.items) and not extra_counts.keys().isdisjoint(self.items)
+
     def describe_difference(self, other: ResultContent, *, ignore_order: bool = False) -> str:
         """Describe how ``other`` differs from this content. Return an empty string if they match."""
         expected_counts, actual_counts = Counter(self.items), Counter(other.items)

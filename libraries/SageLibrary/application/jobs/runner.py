@@ -22,6 +22,7 @@ from SageLibrary.application.jobs.activity import ActivityMonitor, NodeActivity
 from SageLibrary.application.jobs.losses import OutcomeCounts
 from SageLibrary.application.jobs.masking import mask_content, mask_file
 from SageLibrary.application.jobs.result_files import ResultContent
+from SageLibrary.application.jobs.training import TRIAL_TITLE, TrainingHistory
 from SageLibrary.application.jobs.verdict import JobRun
 from SageLibrary.application.leftovers import claim_idle_serve, is_gcs_running
 from SageLibrary.application.packages import SITE_PACKAGES_DIRECTORY
@@ -59,6 +60,23 @@ class RunningJob:
     driver: Driver
     gcs_monitor: GcsMonitor
     preexisting_pids_by_node: dict[str, set[str]]
+    activity_monitor: ActivityMonitor
+
+    def has_checkpoint_for(self, nodes: Sequence[str], since: float) -> bool:
+        """Return whether the training on these nodes could resume from a checkpoint that was saved after ``since``."""
+        history = TrainingHistory.from_events(self.activity_monitor.read_events())
+        processes = history.find_processes_with_checkpoint(time.monotonic(), since)
+        names = get_node_names_by_address(self.context)
+        saved_trials = {(names.get(host), pid) for host, _, pid in (one.rpartition(":") for one in processes) if host}
+        if not saved_trials:
+            return bool(processes)
+        trials = {
+            (node, pid)
+            for node in nodes
+            for pid, title in self.read_process_titles(node).items()
+            if title.startswith(TRIAL_TITLE)
+        }
+        return not trials or bool(trials & saved_trials)
 
     def read_process_titles(self, node: str) -> dict[str, str]:
         """Return ``{pid: process title}`` for the node's Ray processes that run this job's tasks or actors."""
@@ -113,7 +131,7 @@ class JobRunner:
         }
         logger.info(f"{KEYWORD_PROGRESS_PREFIX}running the job")
         activity_monitor, gcs_monitor = (
-            ActivityMonitor(context.lab, list(preexisting_pids_by_node)),
+            ActivityMonitor(context.lab, {node: context.ray_directory(node) for node in preexisting_pids_by_node}),
             start_gcs_monitor(context),
         )
         try:
@@ -122,7 +140,7 @@ class JobRunner:
                 result_patterns=list(map(self.staged_application.expand_variables, self._job.result_file_patterns)),
             )
             try:
-                on_started(RunningJob(context, driver, gcs_monitor, preexisting_pids_by_node))
+                on_started(RunningJob(context, driver, gcs_monitor, preexisting_pids_by_node, activity_monitor))
                 deadline = Deadline(timeout_seconds)
                 while (
                     not deadline.has_expired()
@@ -146,6 +164,7 @@ class JobRunner:
             },
             end_time,
             self.staged_application.count_shared_files(),
+            TrainingHistory.from_events(activity_samples),
         )
 
     def _kill_detached_actors(self) -> None:

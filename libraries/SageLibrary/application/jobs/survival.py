@@ -37,7 +37,7 @@ from SageLibrary.application.components import (
     format_short_list,
 )
 from SageLibrary.application.coverage import FaultCoverage
-from SageLibrary.application.jobs.eviction import drop_components_that_ended, fit_notice
+from SageLibrary.application.jobs.eviction import drop_components_that_ended, fit_notice, get_impact_time
 from SageLibrary.application.jobs.losses import GCS_UNREADABLE_MESSAGE
 from SageLibrary.application.jobs.promise import JobPromise
 from SageLibrary.application.jobs.runner import JobRunner, RunningJob
@@ -46,7 +46,7 @@ from SageLibrary.application.shortage import describe_persistent_resource_shorta
 from SageLibrary.application.spec.job import Job
 from SageLibrary.application.staging import list_cluster_nodes
 from SageLibrary.arguments.faults import NO_FAULT, POWER_LOSS_FAULTS
-from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.moment import NO_DELAY
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import ACTOR as NODE_OF_ACTOR
 from SageLibrary.arguments.target import EACH_COMPONENT, NoSuchNodeError, Target
@@ -58,7 +58,7 @@ from SageLibrary.steps.dependencies import (
     make_traffic_detector,
 )
 from SageLibrary.steps.faults import inject_and_heal, skip_if_any_fault_unsupported
-from SageLibrary.steps.health import await_healthy
+from SageLibrary.steps.health import await_all_reported_running, await_healthy
 from SageLibrary.steps.moments import TriggerWaiter
 from SageLibrary.stress.search_space import STORAGE_FAULTS, SearchSpace
 from SageLibrary.waiting import scale_seconds
@@ -92,9 +92,12 @@ class _FaultInjection:
 
     find_target: Callable[[RunningJob], Target | None]
     delay_seconds: float
+    awaits_checkpoint: bool = False
     was_delayed: bool = False
     faults: list[recording.Fault] = field(default_factory=list)
     during_fault_check_error: str = ""
+    repetitions: list[list[recording.Fault]] = field(default_factory=list)
+    """The same faults, grouped by the repetition that injected them."""
 
 
 def _took_effect_too_late(fault: recording.Fault, run: JobRun) -> bool:
@@ -116,6 +119,14 @@ def _find_components_at_injection(fault: recording.Fault, run: JobRun) -> set[Co
         fault.targets, fault.injected - scale_seconds(ACTIVITY_LOOKBACK_SECONDS), fault.injected
     )
     return drop_components_that_ended(components, fault, run)
+
+
+def _find_components_after_first_checkpoint(run: JobRun) -> set[Component]:
+    """Return the components whose fault can wait for a checkpoint, unlike a task that prepares the data."""
+    if not run.training.can_resume:
+        return set()
+    saved_at = min(report.at for attempt in run.training.attempts for report in attempt if report.has_checkpoint)
+    return run.placement_history.find_components_on_nodes_during(run.activity.busy_nodes, saved_at, math.inf)
 
 
 class SubmittedJob:
@@ -177,13 +188,15 @@ class SubmittedJob:
             problem = f"'{self._job.command}' was not seen to run any task or actor on the cluster"
             advice = "it has to join the cluster by ray.init(), and keep it busy for some seconds"
             raise InconclusiveError(append_advice(problem, advice))
-        checker = JobRunChecker(self._job, should, self._baseline_run, self._get_second_baseline_run)
+        checker = JobRunChecker(
+            self._job, should, self._baseline_run, self._get_second_baseline_run, row.is_moment_chosen
+        )
         if row.faults == NO_FAULT:
             return self._summarize(
                 checker, self._run_job_and_check_outcome(row, checker, _FaultInjection(lambda _: row.target, 0.0))
             )
         run_seconds = self._baseline_run.activity.longest_active_seconds(self._baseline_run.end_time)
-        row, notice_advice = fit_notice(row, run_seconds)
+        row, notice_advice = fit_notice(row, run_seconds / row.times)
         if row.target != EACH_COMPONENT:
             return self._summarize(checker, self._run_with_fault_on_target(row, checker), "", *notice_advice)
         if not self._baseline_run.outcome_counts.has_gcs_counts:
@@ -208,12 +221,15 @@ class SubmittedJob:
         ) and self._grpc_keepalive_ms != RAY_DEFAULT_KEEPALIVE_MS:
             keepalive_setting = f"{KEEPALIVE_ENV_VAR}={self._grpc_keepalive_ms} (or cluster.keepalive)"
             hints.append(f"set {keepalive_setting} on your nodes too: by default, Ray can wait 5 minutes here")
-        slowest_run = max(runs, key=lambda run: run.program_result.seconds)
+        slowest_run = max(
+            runs, key=lambda run: (bool(checker.find_resumption(run).restarts), run.program_result.seconds)
+        )
         return self._summarize(checker, slowest_run, self._coverage.summary, *hints)
 
     def _summarize(self, checker: JobRunChecker, run: JobRun, coverage: str = "", *advice: str) -> str:
         """Record the summary of a row that passed, and return its message."""
         summary = checker.summarize_run(run)
+        advice = (*checker.find_resumption(run).advice, *advice)
         self._context.rows.summarize(summary, *advice)
         return append_advice(summary + format_promise_lines(checker.evaluate_run(run)) + coverage, *advice)
 
@@ -254,6 +270,7 @@ class SubmittedJob:
                     make_traffic_detector(dependency_servers) if dependency_servers else lambda: True,
                 ),
                 delay_seconds,
+                self._baseline_run.training.can_resume,
             )
             run = self._run_job_and_check_outcome(row, checker, injection)
             did_fault_miss_tasks = self._did_tasks_outrun_faults(injection, run)
@@ -265,9 +282,7 @@ class SubmittedJob:
         if did_fault_miss_tasks:
             problem = f"'{row.faults}' interrupted no task: those on {row.target} always ended first"
             raise InconclusiveError(append_advice(problem, "let its tasks run longer"))
-        if (
-            silently_killed_actors := run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
-        ) and not checker.has_result_check:
+        if (silently_killed_actors := self._find_unnoticed_deaths(injection, run)) and not checker.has_result_check:
             raise InconclusiveError(
                 append_advice(
                     f"actor {format_short_list(silently_killed_actors)} died, and no result was compared",
@@ -295,6 +310,7 @@ class SubmittedJob:
             find_target,
             coverage.run_seconds_by_component[component]
             * FAULT_DELAY_FRACTION_BY_ATTEMPT[coverage.attempt_counts[component] - 1],
+            component in _find_components_after_first_checkpoint(self._baseline_run),
         )
         run = self._run_job_and_check_outcome(row, checker, injection)
         seconds_by_component = run.placement_history.seconds_on_workers(run.end_time)
@@ -314,6 +330,7 @@ class SubmittedJob:
         )
         start_time = time.monotonic()
         run = self._runner.run(partial(self._inject_faults_when_target_busy, row, injection), timeout_seconds)
+        run = replace(run, fault_times=[min(map(get_impact_time, faults)) for faults in injection.repetitions])
         if self._context.is_supervised:
             await_healthy(self._context)
         period = start_time, time.monotonic()
@@ -345,11 +362,31 @@ class SubmittedJob:
         checker.check_run(run, timeout_seconds, self._get_run_conditions(row), check_problem, record)
         if was_tested:
             self._runner.staged_application.check_shared_directory_was_used(row.faults)
-        self._coverage.hit_components -= {
-            Component(ACTOR_KIND, name)
-            for name in run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
-        } - previously_hit_components
+        unnoticed = {Component(ACTOR_KIND, name) for name in self._find_unnoticed_deaths(injection, run)}
+        if checker.has_result_check:
+            # An actor that pulls its work in a thread looks idle. The last attempt kills it as soon as it exists.
+            last_attempt = len(FAULT_DELAY_FRACTION_BY_ATTEMPT)
+            unnoticed = {actor for actor in unnoticed if self._coverage.attempt_counts[actor] < last_attempt}
+        self._coverage.hit_components -= unnoticed - previously_hit_components
+        if injection.faults and row.times > 1:
+            self._check_repetitions(row, injection, run)
         return run
+
+    def _find_unnoticed_deaths(self, injection: _FaultInjection, run: JobRun) -> set[str]:
+        """Return the classes of the actors that died for good while they were idle, and were never called again."""
+        return run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts).difference(
+            *(run.activity.find_actors_in_a_call(fault.targets, fault.injected) for fault in injection.faults)
+        )
+
+    def _check_repetitions(self, row: ScenarioRow, injection: _FaultInjection, run: JobRun) -> None:
+        hits = sum(
+            self._were_targets_busy_at_injection(replace(injection, faults=faults), run)
+            for faults in injection.repetitions
+        )
+        if hits < row.times:
+            problem = f"'{row.faults}' met the job's work on {row.target} only {hits} of {row.times} times"
+            advice = f"let it run longer, lower times=, or follow its work with the target '{BUSIEST_WORKER}'"
+            raise InconclusiveError(append_advice(problem, advice))
 
     def _did_tasks_outrun_faults(self, injection: _FaultInjection, run: JobRun) -> bool:
         """Return whether the faults' targets ran only tasks, and all of them ended before they could be killed."""
@@ -387,48 +424,80 @@ class SubmittedJob:
         return RunConditions.SLOW_FAILOVER if has_slow_failover else RunConditions.FAULT
 
     def _inject_faults_when_target_busy(self, row: ScenarioRow, injection: _FaultInjection, job: RunningJob) -> None:
-        """Wait until the job is running work on the target nodes, and then inject the faults.
+        """Inject the faults ``row.times`` times, or until the job ends. The nodes are repaired in between."""
+        since = -math.inf
+        while faults := self._inject_once(row, injection, job, since):
+            since = time.monotonic()
+            injection.faults += faults
+            injection.repetitions.append(faults)
+            targets = {node for fault in faults for node in fault.targets}
+            job.activity_monitor.restart_dead_samplers(
+                node.name for node in list_cluster_nodes(self._context) if node.name in targets
+            )
+            if len(injection.repetitions) == row.times:
+                return
+            if self._context.is_supervised:
+                await_all_reported_running(self._context)
+            row = replace(row, concurrent_operation="", trigger=NO_DELAY)
 
-        By default, the job runs on the target for ``injection.delay_seconds`` before the faults are injected. If
-        ``row`` has a trigger or a concurrent operation, that delay is skipped, and the injection waits for
+    def _inject_once(
+        self, row: ScenarioRow, injection: _FaultInjection, job: RunningJob, since: float
+    ) -> list[recording.Fault]:
+        """Wait until the job is running work on the target nodes, and then inject and heal the faults.
+
+        By default, the job first runs on the target for its share of ``injection.delay_seconds``, and training saves a
+        checkpoint after ``since``. If ``row`` has a trigger or a concurrent operation, the injection waits for
         ``row.trigger`` instead.
         """
+        needs_checkpoint = injection.awaits_checkpoint and not row.is_moment_chosen
+
+        def is_ready(target: Target) -> bool:
+            if not needs_checkpoint and not injection.faults:
+                return True
+            parts = (part for _, part in row.faults.pair_with_targets(target))
+            nodes = self._find_affected_nodes([node for part in parts for node in part.nodes(self._context.lab.nodes)])
+            if needs_checkpoint and not job.has_checkpoint_for(nodes, since):
+                return False
+            return any(map(job.read_process_titles, nodes))  # the GCS may still list the victims of the last fault
 
         def run_check_during_fault() -> None:
-            injection.during_fault_check_error = run_check_command(
+            injection.during_fault_check_error = injection.during_fault_check_error or run_check_command(
                 row.check_during_fault, get_dependency_environ(self._context), DURING_FAULT_LABEL
             )
 
-        if (
-            injection.delay_seconds
-            and not row.concurrent_operation
-            and row.trigger == Moment()
-            and self._await_busy_target(job, injection)
-        ):
+        if injection.delay_seconds and not row.is_moment_chosen and self._await_busy_target(job, injection):
             injection.was_delayed = True
             poll(
                 partial(job.driver.read_file, "status"),
-                Deadline(injection.delay_seconds),
+                Deadline(injection.delay_seconds / row.times),
                 interval_seconds=scale_seconds(2 * TARGET_POLL_INTERVAL_SECONDS),
             )
             injection.find_target(job)  # discards the dependency traffic that occurred during the delay
         with TriggerWaiter(self._context).wait_for_trigger(
             row.concurrent_operation, row.trigger, extra_timeout_seconds=self.baseline_result.seconds
         ):
-            if target := self._await_busy_target(job, injection):
+            if target := self._await_busy_target(job, injection, is_ready):
                 fault_target_text = "" if row.faults == NO_FAULT else f", with the fault on {target}"
                 logger.info(f"{KEYWORD_PROGRESS_PREFIX}running the job{fault_target_text}")
-                injection.faults += inject_and_heal(
+                return inject_and_heal(
                     self._context, row.faults, target, row.fault_duration, row.options, run_check_during_fault
                 )
+        return []
 
-    def _await_busy_target(self, job: RunningJob, injection: _FaultInjection) -> Target | None:
+    def _await_busy_target(
+        self, job: RunningJob, injection: _FaultInjection, is_ready: Callable[[Target], bool] = lambda _: True
+    ) -> Target | None:
         """Wait until the job is running work on a fault target, and return that target.
 
         Return None if the job ends or the timeout expires first.
         """
+
+        def find_ready_target() -> Target | None:
+            target = injection.find_target(job)
+            return target if target and is_ready(target) else None
+
         target = poll(
-            lambda: injection.find_target(job) or bool(job.driver.read_file("status")),
+            lambda: find_ready_target() or bool(job.driver.read_file("status")),
             Deadline(self._timeout_seconds),
             interval_seconds=scale_seconds(TARGET_POLL_INTERVAL_SECONDS),
         )
@@ -481,8 +550,9 @@ class SubmittedJob:
         if not injection.faults and (dependency_servers := get_targeted_dependencies(self._context, row.target)):
             raise make_no_dependency_traffic_error(dependency_servers[0])
         if not injection.faults:
+            work = "a checkpoint and work" if injection.awaits_checkpoint and not row.is_moment_chosen else "work"
             raise InconclusiveError(
-                f"the job ended before it had work on {row.target}, so '{row.faults}' was not injected; "
+                f"the job ended before it had {work} on {row.target}, so '{row.faults}' was not injected; "
                 f"it had work on {', '.join(run.activity.busy_nodes) or 'no node'}: target that, or let it run longer"
             )
         for fault in injection.faults:

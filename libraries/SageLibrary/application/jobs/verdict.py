@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from sage_results.recording.advice import AdvisedMessage, append_advice, join_messages, prefix_message
 from sage_results.recording.row_result import SECONDS, Figure, PromiseState
@@ -21,6 +21,8 @@ from SageLibrary.application.jobs.promise import (
     extract_driver_output,
 )
 from SageLibrary.application.jobs.result_files import ResultContent
+from SageLibrary.application.jobs.resumption import Resumption
+from SageLibrary.application.jobs.training import TrainingHistory
 from SageLibrary.application.matching import contains_text
 from SageLibrary.application.spec.job import Job
 from SageLibrary.waiting import scale_seconds
@@ -37,6 +39,11 @@ BASELINE_EXCEPTIONS_ADVICE = "make the job repeatable, and compare its results w
 LOST_ACTOR_STATE_ADVICE = (
     "a restarted actor begins with an empty state: restore it from a checkpoint in its constructor"
 )
+DUPLICATED_ROWS_ADVICE = (
+    "work that was run again wrote its rows twice: make the write idempotent, with one file for each input "
+    "that a retry replaces, or with a unique key, instead of appending"
+)
+REPEATED_FAULT_ADVICE = "the fault came {0} times, so a limit on retries or restarts has to allow at least {0}"
 
 
 def _mask_numbers(line: str) -> str:
@@ -59,7 +66,7 @@ class JobRun:
     """The data collected from one run of a job.
 
     ``result_content_by_pattern`` maps each result file pattern to the content of the matching files. ``end_time`` is
-    the monotonic time at which the run ended.
+    the monotonic time at which the run ended, and ``fault_times`` has one for each repetition of the fault.
     """
 
     program_result: ProgramResult
@@ -69,6 +76,8 @@ class JobRun:
     result_content_by_pattern: Mapping[str, ResultContent]
     end_time: float
     shared_file_count: int | None = None
+    training: TrainingHistory = field(default_factory=TrainingHistory)
+    fault_times: Sequence[float] = ()
 
 
 @dataclass(frozen=True)
@@ -83,6 +92,8 @@ class JobRunChecker:
     promises: Sequence[JobPromise]
     baseline: JobRun
     get_control_run: Callable[[], JobRun]
+    is_moment_chosen: bool = False
+    """Whether the row names the moment of its fault, which may then precede the first checkpoint."""
 
     @property
     def requires_baseline_comparison(self) -> bool:
@@ -108,7 +119,7 @@ class JobRunChecker:
         results = self.evaluate_run(run, timeout, conditions)
         results += [PromiseResult(PASS_CHECKS_PHRASE, PromiseState.BROKEN, check_problem)] * bool(check_problem)
         report(results)
-        raise_unless_held(results)
+        raise_unless_held(results, *self.find_resumption(run).advice)
 
     def list_figures(self, run: JobRun) -> list[Figure]:
         """Return the duration and the counts of a run, beside those without faults."""
@@ -119,7 +130,10 @@ class JobRunChecker:
                 Figure("finished calls", counts.finished_tasks.total(), "", normal.finished_tasks.total()),
                 Figure("failed calls", counts.failed_tasks.total(), "", normal.failed_tasks.total()),
             ]
-        return figures
+        return figures + self.find_resumption(run).list_figures()
+
+    def find_resumption(self, run: JobRun) -> Resumption:
+        return Resumption.from_histories(run.training, self.baseline.training, run.fault_times)
 
     def evaluate_run(
         self, run: JobRun, timeout: float = 0.0, conditions: RunConditions = RunConditions.FAULT
@@ -133,12 +147,14 @@ class JobRunChecker:
                 )
             ]
         if result.status != self.job.expected_status:
-            return [_make_broken_result(FINISH_PHRASE, prefix_message(f"after {result.seconds:.0f} s ", problem))]
+            message, count = prefix_message(f"after {result.seconds:.0f} s ", problem), len(run.fault_times)
+            return [_make_broken_result(FINISH_PHRASE, message, *[REPEATED_FAULT_ADVICE.format(count)] * (count > 1))]
         differences = [problem] if problem else self._compare_with_baseline(run)
         losses = self._check_losses(run, has_differences=bool(differences))
         results = [
             losses,
-            self._check_results(run, differences, is_loss_proven=losses.state is PromiseState.BROKEN),
+            self._check_results(run, differences, is_loss_proven=bool(losses and losses.state is PromiseState.BROKEN)),
+            self.find_resumption(run).check(is_moment_chosen=self.is_moment_chosen),
             *(self._check_time_limit(run, promise) for promise in self.promises),
         ]
         return list(filter(None, results))
@@ -157,13 +173,18 @@ class JobRunChecker:
             for name, content in run.result_content_by_pattern.items()
         )
         loss_notes = run.outcome_counts.describe_losses(self.baseline.outcome_counts)
+        loss_notes += f"; the fault came {len(run.fault_times)} times" * (len(run.fault_times) > 1)
         return (
             f"{outcome} in {result.seconds:.1f} s, "
             f"{slowdown:.1f} times as long as without faults{result_file_notes}{loss_notes}"
+            f"{self.find_resumption(run).note}"
         )
 
-    def _check_losses(self, run: JobRun, *, has_differences: bool) -> PromiseResult:
-        """Check that the job lost no work, or that its result files show that the loss did not matter."""
+    def _check_losses(self, run: JobRun, *, has_differences: bool) -> PromiseResult | None:
+        """Check that the job lost no work, or that its result files show that the loss did not matter.
+
+        Return None if there was nothing to count or compare.
+        """
         counts, baseline_counts = run.outcome_counts, self.baseline.outcome_counts
         try:
             lost_work = self._find_lost_work(run)
@@ -185,12 +206,17 @@ class JobRunChecker:
         if baseline_counts.has_gcs_counts and not counts.has_gcs_counts and not self.has_result_check:
             message = f"{GCS_UNREADABLE_MESSAGE}, and no result was compared"
             return _make_unproven_result(LOSE_NO_WORK_PHRASE, message, MISSING_RESULT_CHECK_ADVICE)
-        if lost_work or not counts.has_gcs_counts:
-            summary = "judged by the result alone"
-        else:
-            finished, normal = counts.finished_tasks.total(), baseline_counts.finished_tasks.total()
-            summary = f"no call failed for good; Ray recorded {finished} finished, and {normal} without faults"
-        return PromiseResult(LOSE_NO_WORK_PHRASE, PromiseState.HELD, summary)
+        summary = "" if lost_work else self._describe_finished_work(run)
+        summary = summary or "judged by the result alone" * (self.has_result_check and not has_differences)
+        return PromiseResult(LOSE_NO_WORK_PHRASE, PromiseState.HELD, summary) if summary else None
+
+    def _describe_finished_work(self, run: JobRun) -> str:
+        if finished := run.outcome_counts.finished_tasks.total():
+            normal = self.baseline.outcome_counts.finished_tasks.total()
+            return f"no call failed for good; Ray recorded {finished} finished, and {normal} without faults"
+        if reports := run.training.report_count:
+            return f"training made {reports} reports, and {self.baseline.training.report_count} without faults"
+        return ""
 
     def _describe_missing_work(self, run: JobRun, losses: str) -> str:
         """Describe signs that the job lost or gave up work, or repeated the wrong call. Return "" if there are none."""
@@ -220,7 +246,12 @@ class JobRunChecker:
                 message = prefix_message(
                     f"after {result.seconds:.0f} s " * (not is_loss_proven), join_messages("; ", differences)
                 )
-                return _make_broken_result(phrase, message, *[LOST_ACTOR_STATE_ADVICE] * bool(restarted_actors))
+                has_duplicates = any(
+                    self.baseline.result_content_by_pattern[pattern].is_duplicated_in(content)
+                    for pattern, content in run.result_content_by_pattern.items()
+                )
+                advice = [DUPLICATED_ROWS_ADVICE] * has_duplicates + [LOST_ACTOR_STATE_ADVICE] * bool(restarted_actors)
+                return _make_broken_result(phrase, message, *advice)
         except InconclusiveError as error:
             return _make_unproven_result(phrase, error.args[0])
         if reason := self._explain_empty_comparison(run) or self._explain_misplaced_text(run):

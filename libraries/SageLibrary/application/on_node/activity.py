@@ -1,13 +1,15 @@
-"""Print an event whenever this node starts or stops running Ray tasks and actors.
+"""Print an event whenever this node starts or stops running Ray tasks and actors, or its training reports.
 
-Usage: activity.py IGNORE_PATTERN
+Usage: activity.py IGNORE_PATTERN [RAY_DIRECTORY [rebooted]]
 
 Ray processes whose titles match IGNORE_PATTERN are ignored. Processes that are already busy at startup are ignored too,
-because they belong to another application. The script exits when a file named ``enough`` appears.
+because they belong to another application, unless the node has rebooted. The script exits when a file named ``enough``
+appears.
 """
 
 from __future__ import annotations
 
+import importlib
 import json
 import os
 import re
@@ -17,6 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 
 SAMPLE_INTERVAL_SECONDS = 0.05 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
+TRAINING_INTERVAL_SECONDS = 5 * SAMPLE_INTERVAL_SECONDS
 MAX_SCRIPT_RUNTIME_SECONDS = 6 * 3600
 """The sampler's maximum lifetime, so that it exits even if its controller is gone."""
 BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")
@@ -48,9 +51,21 @@ def write_event(event: str, **details: object) -> None:
         os.fsync(1)
 
 
-def main(ignore_pattern: str) -> None:
-    preexisting_processes = find_busy_ray_processes(ignore_pattern)
+def main(ignore_pattern: str, ray_directory: str = "", rebooted: str = "") -> None:
+    preexisting_processes = {} if rebooted else find_busy_ray_processes(ignore_pattern)
+    training_logs = importlib.import_module("training_logs").TrainingLogs(  # on a node, it lies beside this script
+        Path(ray_directory, "session_latest"), is_after_reboot=bool(rebooted)
+    )
+
+    def record_training() -> None:
+        if records := training_logs.read_new_records(previous_titles):
+            write_event("training", records=records)
+
     write_event("begun")
+    if rebooted:
+        write_event("idle")
+        write_event("titles", titles={})
+    next_training_time = 0.0
     previous_titles: dict[str, str] = {}
     deadline = time.monotonic() + MAX_SCRIPT_RUNTIME_SECONDS
     while not Path("enough").exists() and time.monotonic() < deadline:
@@ -63,9 +78,13 @@ def main(ignore_pattern: str) -> None:
             write_event("busy" if titles else "idle")
         if titles != previous_titles:
             write_event("titles", titles=titles)
+        if time.monotonic() >= next_training_time:
+            record_training()
+            next_training_time = time.monotonic() + TRAINING_INTERVAL_SECONDS
         previous_titles = titles
         time.sleep(SAMPLE_INTERVAL_SECONDS)
+    record_training()
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(*sys.argv[1:])

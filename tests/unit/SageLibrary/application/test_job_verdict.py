@@ -135,3 +135,13 @@ def test_a_run_without_rays_record_passes_only_by_its_result():
     assert verdict(run(), replace(run(), outcome_counts=unread))[0] == "inconclusive"
     outcome, message = verdict(run(rows="a"), replace(run(rows="a"), outcome_counts=unread))
     assert (outcome, "could not be read" in message) == ("passed", True)
+
+
+@pytest.mark.parametrize(("rows", "is_advised"), [("abb", True), ("abc", False), ("aa", False)])
+def test_duplicated_rows_get_advice(rows, is_advised):
+    outcome, message = verdict(run(rows="ab"), run(rows=rows))
+    assert (outcome, "idempotent" in message) == ("failed", is_advised)
+
+
+def test_no_promise_is_held_on_a_count_of_zero():
+    assert JobRunChecker(Job("job", ApplicationSources(Path(), (), {})), [], run(), run).evaluate_run(run()) == []
