@@ -11,6 +11,7 @@ ROBOT_ONLY_ADVICE_PHRASE = " with 'Set Worker Resources And Labels'"
 _CLI_OPTION_BY_ARGUMENT_NAME = {
     **{name: f"--{name}" for name in ("cpus", "expect", "gpus", "memory", "rate", "requirements", "results")},
     **{name: f"--{name}" for name in ("ask", "body", "data", "mount", "requests", "timeout", "workers")},
+    **{name: f"--{name}" for name in ("times", "when")},
     "body_file": "--body-file",
     "headers": "--header",
     "read_back": "--read-back",

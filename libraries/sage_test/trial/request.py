@@ -11,7 +11,7 @@ from typing import Self
 from sage_test.trial.cluster import ClusterOptions, TrialCluster, plan_cluster
 from sage_test.trial.discovery import Application, discover_application
 from sage_test.trial.release import choose_release
-from sage_test.trial.rows import DEFAULT_SERVICE_GUARANTEES, FaultTestRow, make_fault_rows
+from sage_test.trial.rows import DEFAULT_SERVICE_GUARANTEES, FaultTestRow, add_timing, make_fault_rows
 from sage_test.trial.search import RandomFaultSearch
 from sage_test.trial.suite import render_trial_suite
 from SageLibrary.application.services.request_mix import RequestMix
@@ -62,6 +62,8 @@ class FaultOptions:
     check_during: str = ""
     upgrade: str = ""
     notice: str = ""
+    when: str = ""
+    times: str = ""
 
     @property
     def check_commands(self) -> dict[str, str]:
@@ -108,6 +110,7 @@ class Trial:
             upgraded_application=faults.upgrade,
             notice=faults.notice,
         )
+        rows = add_timing(rows, faults.when, faults.times)
         service_options = options.application.given_service_options + ["upgrade"] * bool(faults.upgrade)
         is_service = True if service_options else False if options.application.results else None
         application = discover_application(
@@ -118,7 +121,7 @@ class Trial:
             mount=", ".join(options.mounts),
         )
         if (
-            inapplicable := ["results"] * bool(options.application.results)
+            inapplicable := ["results"] * bool(options.application.results) + ["times"] * bool(faults.times)
             if application.is_service
             else service_options
         ):

@@ -12,6 +12,7 @@ from sage_cli.data import get_bundled_path
 from sage_lab.faults import FaultKind
 from SageLibrary.arguments.cell import escape_robot_cell
 from SageLibrary.arguments.faults import NO_FAULT, Faults
+from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.target import DEPENDENCY_TARGET_PREFIX, EACH_COMPONENT, Target
 from SageLibrary.stress.search_space import DEPENDENCY_FAULTS, get_implied_target, is_instantaneous
 
@@ -58,6 +59,18 @@ class FaultTestRow:
 
 def format_named_arguments(arguments: Mapping[str, str]) -> list[str]:
     return [f"{name}={escape_robot_cell(value)}" for name, value in arguments.items() if value]
+
+
+def add_timing(rows: Sequence[FaultTestRow], when: str, times: str) -> list[FaultTestRow]:
+    """Give each row that has a fault its moment and its number of injections. Raises ValueError."""
+    if when and Moment.parse(when).progress_message:
+        raise ValueError(
+            f"--when '{when}' needs a cluster operation, which only a suite has; name a delay or a log text"
+        )
+    cells = tuple(format_named_arguments({"when": when, "times": times}))
+    if cells and all(row.fault == NO_FAULT for row in rows):
+        raise ValueError(f"--{'when' if when else 'times'} does not apply to '{NO_FAULT}'; add a fault with --fault")
+    return [row if row.fault == NO_FAULT else replace(row, option_cells=row.option_cells + cells) for row in rows]
 
 
 def make_fault_rows(

@@ -57,6 +57,13 @@ def test_a_secret_must_be_set_and_stays_out_of_the_suite(tried, tmp_path, monkey
     assert "environment='API_KEY={{env.SHOP_KEY}}'" in (tmp_path / "saved.robot").read_text()
 
 
+def test_each_fault_gets_the_moment_and_the_repetitions(tried, tmp_path):
+    done = tried("""job.py --fault frozen --fault 'no fault' --when "log says 'epoch 4'" --times 3 --save a.robot""")
+    assert done.exit_code == 0, done.output
+    cells = [test.body[0].args[3:] for test in running.TestSuite.from_file_system(tmp_path / "a.robot").tests]
+    assert cells == [("when=log says 'epoch 4'", "times=3"), ()]
+
+
 def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
     assert tried("serve.yaml --ask 'GET /a?b=1' --expect 42").exit_code == 0
     suite = running.TestSuite.from_file_system(tmp_path / "results/try/try.robot")
@@ -119,6 +126,11 @@ def test_explore_refuses_an_applications_options_without_one(tried):
         ("job.py -r ray==2.9.0", "to ignore that requirement, set SAGE_LAB_RAY="),
         ("job.py --timeout soon", "invalid duration"),
         ("job.py --fault frozen --notice 3", "--notice applies to"),
+        ("job.py --when soon", "unknown moment"),
+        ("job.py --when 'worker-1 is starting'", "needs a cluster operation"),
+        ("job.py --fault 'no fault' --when 3s", "--when does not apply"),
+        ("job.py --fault 'lost for good' --times 2", "cannot be repeated; leave --times out"),
+        ("serve.yaml --times 2", "--times does not apply to a service"),
         ("job.py --mount absent", "the mount 'absent' does not exist"),
         ("job.py --mount job.py:../a", "cannot be mounted there"),
         ("serve.yaml --should 'search answers within 1 s'", "is named 'search'"),

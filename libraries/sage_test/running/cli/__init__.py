@@ -26,7 +26,7 @@ APPLICATION_OPTION_SECTIONS = {
     "Check": ("--expect", "--status", "--field", "--results", "--read-back", "--should", "--check", "--check-during"),
     "Request": ("--ask", "--body", "--body-file", "--header", "--data", "--requests", "--rate"),
     "Upgrade": ("--upgrade", "--expect-upgraded"),
-    "Fault": ("--fault", "--target", "--lasting", "--notice"),
+    "Fault": ("--fault", "--target", "--lasting", "--when", "--times", "--notice"),
     "Search": ("--minutes", "--seed"),
     "Cluster": ("--workers", "--cpus", "--gpus", "--memory", "--head-cpus", "--gcs-fault-tolerance", "--warm"),
     "Output": ("--details", "--save", "--outputdir"),

@@ -141,7 +141,7 @@ def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
     params=[
         param
         for param in try_job.params
-        if param.name not in {"job", "target", "lasting", "notice", "save", "outputdir"}
+        if param.name not in {"job", "target", "lasting", "when", "times", "notice", "save", "outputdir"}
     ],
 )
 @click.argument("job", nargs=-1, metavar="[APPLICATION]")
@@ -183,7 +183,16 @@ def explore(
             raise click.UsageError(f"{save_path} exists already; name a new file for --save")
         search = RandomFaultSearch(minutes, seed, outputdir, save_path)
         context.invoke(
-            try_job, **try_options, target="", lasting="", notice=None, save=None, outputdir=outputdir, search=search
+            try_job,
+            **try_options,
+            target="",
+            lasting="",
+            when="",
+            times=None,
+            notice=None,
+            save=None,
+            outputdir=outputdir,
+            search=search,
         )
         return
     for option in context.command.params:

@@ -88,6 +88,8 @@ non_repeatable_option = partial(click.option, multiple=True, callback=_reject_re
 )
 @non_repeatable_option("--target", metavar="TARGET", help="Target of each --fault, such as 'dependency redis'.")
 @non_repeatable_option("--lasting", metavar="TIME", help="Duration of each fault, from its full effect.")
+@non_repeatable_option("--when", metavar="MOMENT", help="Moment of each fault: '20 s', or \"log says 'epoch 4'\".")
+@click.option("--times", type=click.IntRange(min=1), help="Job: injections of each fault during one run.  [default: 1]")
 @click.option(
     "--notice", type=float, metavar="SECONDS", help="Time from an eviction's notice to its power cut.  [default: 10]"
 )
@@ -171,7 +173,8 @@ def try_job(
     if save and save.exists():
         raise click.UsageError(f"{save} exists already; name a new file for --save")
     texts = {name: "" if value is None else str(value) for name, value in options.items()}
-    row_texts = {name: texts.pop(name) for name in ("target", "lasting", "check", "check_during", "upgrade", "notice")}
+    row_options = ("target", "lasting", "when", "times", "check", "check_during", "upgrade", "notice")
+    row_texts = {name: texts.pop(name) for name in row_options}
     trial_options = TrialOptions(
         job,
         ClusterOptions(_will_build_default_lab(), workers, cpus, gpus, memory, head_cpus, gcs_fault_tolerance),
