@@ -5,19 +5,12 @@ from __future__ import annotations
 import json
 import re
 
+from sage_lab.faults.on_node.actor_faults import RAY_INTERNAL_PROCESS_NAMES
 from sage_lab.providers import Machine
 
 WORK = "ray::"
 """The prefix of a worker process's title. It is followed by the name of the task or actor, or by IDLE."""
-_RAY_INTERNAL_PROCESS_NAMES = """
-    DashboardAgent RuntimeEnvAgent JobSupervisor ServeController ServeControllerAvatar ProxyActor HAProxyManager
-    _StatsActor _StatsSummaryActor _UsageCollectionActor _AutoscalingCoordinatorActor AutoscalingRequester
-    ActorLocationTracker DatasetManager SplitCoordinator TrainController TrainStateActor SynchronizationActor
-    PlacementGroupCleaner PreemptionWatcher TunerInternal ShuffleFileServer PushSplitCoordinator
-    NodeMonitor FooterReader
-"""
-"""Ray's agents, and the actors that its libraries start for their own bookkeeping."""
-NON_APPLICATION_TITLE_PATTERN = rf"IDLE|(SPILL|RESTORE|DELETE)_|({'|'.join(_RAY_INTERNAL_PROCESS_NAMES.split())})\b"
+NON_APPLICATION_TITLE_PATTERN = rf"IDLE|(SPILL|RESTORE|DELETE)_|({'|'.join(RAY_INTERNAL_PROCESS_NAMES.split())})\b"
 """Matches the titles of processes that run no application code."""
 _REPLICA_TITLE_PATTERN = re.compile(r"ServeReplica:.*?:([^:.]+)")
 _DETECT_FINISHED_TASKS_SCRIPT = """
@@ -71,9 +64,15 @@ def list_replica_deployment_names(node: Machine) -> list[str]:
     return [match[1] for match in map(_REPLICA_TITLE_PATTERN.match, list_ray_worker_titles(node)) if match]
 
 
+def find_replica_deployments(node: Machine) -> dict[str, str]:
+    """Return ``{pid: deployment name}`` for the Ray Serve replicas on a node."""
+    titles = find_application_processes(node)
+    return {pid: match[1] for pid, title in titles.items() if (match := _REPLICA_TITLE_PATTERN.match(title))}
+
+
 def kill_replicas(node: Machine) -> None:
     """Kill the processes of all Ray Serve replicas on a node."""
-    if pids := [pid for pid, title in find_application_processes(node).items() if _REPLICA_TITLE_PATTERN.match(title)]:
+    if pids := find_replica_deployments(node):
         node.run(["kill", "-KILL", *pids])
 
 

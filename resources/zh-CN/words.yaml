@@ -119,6 +119,8 @@ faults:
   dashboard killed: 仪表盘被杀死
   agent stopped: 代理被暂停
   worker process killed: 工作进程被杀死
+  actor killed: Actor被杀死
+  child processes killed: 子进程被杀死
   dependency killed: 依赖被杀死
   dependency stopped: 依赖被暂停
   power cut: 断电

@@ -8,6 +8,7 @@ from typing import Self
 
 from sage_lab import LabError
 from sage_lab.faults import FaultKind, kind_of
+from sage_lab.faults.families.process import ACTOR_KINDS, ACTOR_OPTION
 from sage_lab.faults.options import resolve_options
 from SageLibrary.arguments.target import AND, Target
 from SageLibrary.arguments.vocabulary import format_suggestion, make_enum_converter, normalise_name
@@ -19,6 +20,8 @@ PSEUDO_FAULT_NAMES = (ROLLING_RESTART, NO_FAULT)
 POWER_LOSS_FAULTS = frozenset({"power cut", "evicted", "lost for good", "head lost"})
 NODE_KILLING_FAULTS = POWER_LOSS_FAULTS | {"reboot", "reset", "kernel panic"}
 """The faults that kill every process on a node."""
+ACTOR_FAULTS = frozenset(kind.name for kind in ACTOR_KINDS)
+"""The faults that hit one actor, and spare the rest of its node."""
 _parse_fault_kind = make_enum_converter(FaultKind, "fault")
 
 
@@ -58,6 +61,22 @@ class Faults(str):
         if len(names) != len(targets):
             raise ValueError(f"{len(names)} faults have {len(targets)} targets; name one target, or one for each fault")
         return list(zip(names, targets, strict=True))
+
+    @property
+    def hits_one_actor(self) -> bool:
+        return ACTOR_FAULTS.issuperset(self.names)
+
+    def add_actor_option(self, target: Target, options: Mapping[str, object]) -> Mapping[str, object]:
+        """Return ``options`` with the actor that the target names, if a fault needs one and has none.
+
+        Raises ValueError if the target names several.
+        """
+        if ACTOR_FAULTS.isdisjoint(self.names) or options.get(ACTOR_OPTION.name):
+            return options
+        actors = {actor for name, own in self.pair_with_targets(target) if name in ACTOR_FAULTS for actor in own.actors}
+        if len(actors) > 1:
+            raise ValueError(f"'{self}' hits one actor, but '{target}' names several; write a row for each")
+        return {**options, ACTOR_OPTION.name: actors.pop()} if actors else options
 
     def always_kills_head(self, target: Target) -> bool:
         """Return whether the faults kill the head in any lab. Raises ValueError as `pair_with_targets` does."""

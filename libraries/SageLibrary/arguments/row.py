@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 
+from sage_lab.faults.families.process import ACTOR_OPTION
 from SageLibrary.arguments.cell import escape_robot_cell
-from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.faults import ACTOR_FAULTS, Faults
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.target import Target
 
@@ -39,6 +40,20 @@ class ScenarioRow:
     @property
     def is_moment_chosen(self) -> bool:
         return bool(self.concurrent_operation) or self.trigger != Moment()
+
+    @property
+    def actor(self) -> str:
+        """The actor class or deployment that the row's options name, if any."""
+        return str(self.options.get(ACTOR_OPTION.name, ""))
+
+    def aim_at_actor(self, name: str = "") -> ScenarioRow:
+        """Return the row with ``name``, or else its target's actor, as an option of the faults that hit one actor.
+
+        Call this before the target is resolved, which leaves only the nodes.
+        """
+        if name and ACTOR_FAULTS.intersection(self.faults.names):
+            return replace(self, options={**self.options, ACTOR_OPTION.name: name})
+        return replace(self, options=self.faults.add_actor_option(Target(self.target), self.options))
 
     def format_cells(self, *extra_cells: object) -> list[str]:
         """Format the row as a list of escaped cells for a Robot suite.

@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Self
 
+from sage_lab.faults.on_node.actor_faults import ANY_REPLICA
 from sage_lab.faults.on_node.dependency_faults import DEPENDENCIES_DIRECTORY
 from sage_lab.providers import Machine
 from SageLibrary.arguments.node_name import is_valid_node_name, list_node_names
@@ -151,6 +152,16 @@ class Target(str):
             for part in self.parts
             if part.startswith(f"{DEPENDENCY_TARGET_PREFIX} ")
         ]
+
+    @property
+    def actors(self) -> list[str]:
+        """Return the actor classes and deployments that this target names."""
+        return [
+            part.removeprefix(prefix).strip()
+            for part in self.parts
+            for prefix in (ACTOR, REPLICA_OF)
+            if part.startswith(f"{prefix} ")
+        ] or [ANY_REPLICA] * ("a node with a replica" in self.parts)
 
     def list_missing_workers(self, lab: Sequence[Machine]) -> list[str]:
         """Return the names of the missing workers if the lab is too small for a target such as ``two workers``."""

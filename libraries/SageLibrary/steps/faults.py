@@ -10,7 +10,9 @@ from datetime import timedelta
 from robot.api import SkipExecution
 
 from sage_lab.faults import Fault, FaultKind, heal_all, inject, kind_of
+from sage_lab.faults.agent import call_on_node
 from sage_lab.faults.families import dependency
+from sage_lab.faults.on_node.actor_faults import find_victims
 from sage_results.recording import recording
 from SageLibrary.arguments.faults import NO_FAULT, PSEUDO_FAULT_NAMES, ROLLING_RESTART, Faults, group_options_by_fault
 from SageLibrary.arguments.target import Target
@@ -24,6 +26,7 @@ CLUSTER_LOCK_TIMEOUT_SECONDS = 60.0
 """How long an operation waits for the cluster lock, which the supervisor holds during a repair."""
 LASTING_FAULT_LEASE = timedelta(hours=1)
 """The time until a node that is lost for good is powered on again, should the test run die."""
+EVICTION_NOTE = "this assumes that your platform has Ray drain the node at the notice; if it does not, see 'power cut'"
 
 
 def skip_unless_fault_supported(context: Context, kind: FaultKind) -> None:
@@ -49,11 +52,18 @@ def notify_observers_and_inject(
     Raises SkipExecution if the lab does not support the fault.
     """
     skip_unless_fault_supported(context, kind)
+    options = Faults(kind.value).add_actor_option(target, options or {})
     nodes = target.nodes(context.lab.nodes)
     context.notify_fault_observers(nodes)
     return inject_on_nodes(
-        context, kind, nodes, duration, {**_get_dependency_fault_options(context, kind, target), **(options or {})}
+        context, kind, nodes, duration, {**_get_dependency_fault_options(context, kind, target), **options}
     )
+
+
+def has_actor_to_hit(context: Context, faults: Faults, node: str, actor: str) -> bool:
+    """Return whether a node has the actor, or any if ``actor`` is empty, with child processes if a fault needs them."""
+    plan = {"actor": actor, "children": FaultKind.CHILD_PROCESSES_KILLED in faults.names}
+    return bool(call_on_node(context.lab, node, find_victims, plan)["processes"])
 
 
 def sleep_until_elapsed(start_time: float, duration: timedelta) -> None:
@@ -89,7 +99,9 @@ def inject_and_heal(
         sleep_until_elapsed(start_time, duration)
         return []
     skip_if_any_fault_unsupported(context, faults)
-    options_by_fault = group_options_by_fault(faults.names, options)
+    options_by_fault = group_options_by_fault(faults.names, faults.add_actor_option(target, options))
+    if FaultKind.EVICTED in faults.names and context.rows.draft.fault and EVICTION_NOTE not in context.rows.draft.notes:
+        context.rows.add_notes(EVICTION_NOTE)
     planned_injections = [
         (name, fault_target.nodes(context.lab.nodes), fault_target)
         for name, fault_target in faults.pair_with_targets(target)

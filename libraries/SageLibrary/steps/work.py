@@ -196,6 +196,7 @@ class WorkloadRunner:
         were actually chosen and the delay that was actually waited. ``extra_robot_arguments``, such as the workload's
         name, are saved with it.
         """
+        row = row.aim_at_actor()
         with self._trigger_waiter.wait_for_trigger(row.concurrent_operation, row.trigger) as elapsed_seconds:
             target = row.target.resolved(self._context.lab.nodes)
             trigger = (

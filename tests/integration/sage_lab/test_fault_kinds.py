@@ -47,7 +47,13 @@ RESTARTED = (f"{NODE}: process left: /usr/bin/tini", f"{NODE}: process left: sle
 
 # Plain processes with the names of Ray's, which greet at a port as Ray's do; a fault knows them by name and owner.
 FAKE = """
-import socket, sys, time
+import os, socket, sys, time
+if sys.orig_argv[0].startswith("ray::ServeReplica"):
+    reader, writer = os.pipe()
+    if not os.fork():  # an engine, which ends with its replica
+        os.close(writer)
+        os.read(reader, 1)
+        os._exit(0)
 server = socket.create_server(("127.0.0.1", 0))
 print("listening", flush=True)
 while True:
@@ -68,7 +74,8 @@ dependency = pathlib.Path("/var/tmp/sage-dependencies/fake")
 dependency.mkdir(parents=True, exist_ok=True)
 started = []
 options = ["--python_worker_command=/bin/true", "--gcs-address=head:1", "--node_id=1"]
-for name in ("/fake/raylet", "/fake/gcs_server", "ray::IDLE", "ray::DashboardAgent", "python3"):
+workers = ["ray::IDLE", "ray::ServeReplica:default:Model"]
+for name in ("/fake/raylet", "/fake/gcs_server", *workers, "ray::DashboardAgent", "python3"):
     process = subprocess.Popen(
         [name, str(script), *options], executable=sys.executable, stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True, cwd=dependency,

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from sage_lab.faults.kinds import Family, Kind, RandomInjectionSettings
+from sage_lab.faults.kinds import Family, Kind, Option, RandomInjectionSettings
 from sage_lab.faults.means import OnNodeInjector
+from sage_lab.faults.on_node.actor_faults import ActorSignalEffect
 from sage_lab.faults.on_node.process_faults import CrashLoop, SignalEffect
 
 
@@ -18,6 +19,25 @@ def _define_signal_fault(
     return Kind(name, Family.PROCESS, description, injector, at_random=random_test_settings)
 
 
+ACTOR_OPTION = Option(
+    "actor", "", "the actor's class or deployment; if empty, the one in the target, or else the oldest"
+)
+ACTOR_KINDS = (
+    Kind(
+        "actor killed",
+        Family.PROCESS,
+        "Kills the process of one actor or Serve replica with SIGKILL.",
+        OnNodeInjector(ActorSignalEffect, {"signal": "KILL", "children": False}),
+        (ACTOR_OPTION,),
+    ),
+    Kind(
+        "child processes killed",
+        Family.PROCESS,
+        "Kills the processes that one actor or Serve replica has started, such as its engine. The actor lives on.",
+        OnNodeInjector(ActorSignalEffect, {"signal": "KILL", "children": True}),
+        (ACTOR_OPTION,),
+    ),
+)
 KINDS = (
     _define_signal_fault(
         "raylet killed",
@@ -55,4 +75,5 @@ KINDS = (
     _define_signal_fault(
         "worker process killed", "worker", "KILL", "Kills all of the node's Ray worker processes (ray::...)."
     ),
+    *ACTOR_KINDS,
 )
