@@ -48,7 +48,14 @@ def serve_without_a_lab(library, replicas: int = 1, has_advice: bool = True):
         evaluation = judge_traffic(row.check_after_recovery, promises, time.monotonic())
         timeline._workload_statistics[:] = evaluation.workload_stats  # the made-up periods overlap
         runner = MagicMock(raise_unless_passed=type(evaluation).raise_unless_passed)
-        return MagicMock(targets=["worker-1"], was_redeployed=False, run=lambda _: evaluation, runner=runner)
+        return MagicMock(
+            targets=["worker-1"],
+            was_redeployed=False,
+            kills_children=False,
+            replaced_deployments={"Prices"},
+            run=lambda _: evaluation,
+            runner=runner,
+        )
 
     status = ServeStatus({"shop": {"deployments": {"Prices": {"replicas": {"RUNNING": replicas}}}}})
     deployment = MagicMock(status=status, count_max_replicas_per_node=lambda _: {"Prices": 1})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable
 from enum import Enum, auto
 
@@ -18,6 +19,14 @@ LOST_ACTOR_ADVICE = (
     "an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed twice; "
     "a restart loses its state, unless its constructor restores it"
 )
+USED_UP_FAILURES_ADVICE = (
+    "the run was restarted until it had used up its max_failures: raise it, or fix what fails again"
+)
+MEMORY_ADVICE = "a node ran out of memory: use less data, or name a topology with larger nodes in SAGE_LAB_TOPOLOGY"
+MEMORY_AND_RETRIES_ADVICE = (
+    f"{MEMORY_ADVICE}; under 'memory hog', which fills a node of any size, give tasks max_retries, "
+    "and actors max_restarts and max_task_retries"
+)
 SETUP_ADVICE_BY_PATTERN = {
     "ModuleNotFoundError": "a module is missing: name its directory in working_dir=, or its package in requirements=",
     "When connecting to an existing cluster": (
@@ -27,11 +36,7 @@ SETUP_ADVICE_BY_PATTERN = {
     "Temporary failure in name resolution|Network is unreachable": (
         "the lab has no internet access: put the files that it downloads into working_dir="
     ),
-    "OutOfMemoryError|killed due to (the node running low on )?memory": (
-        "a node ran out of memory: use less data, or name a topology with larger nodes in SAGE_LAB_TOPOLOGY; "
-        "under 'memory hog', which fills a node of any size, give tasks max_retries, "
-        "and actors max_restarts and max_task_retries"
-    ),
+    "OutOfMemoryError|killed due to (the node running low on )?memory": MEMORY_AND_RETRIES_ADVICE,
 }
 """Advice for setup errors. A setup error takes priority because it explains any other error in the same output."""
 STORAGE_FAULT_ADVICE = (
@@ -82,10 +87,23 @@ class RunConditions(Enum):
     """A node lost power, and Ray's default gRPC keepalive interval makes Ray slow to notice."""
 
 
+class LostActorAdvice(str):
+    """General advice on lost actors, which `Fates.refine` replaces if Ray has recorded what became of them."""
+
+    __slots__ = ()
+
+
+def has_used_up_max_failures(output: str) -> bool:
+    """Return whether Ray Train or Tune has restarted a run, and has then given it up."""
+    counts = re.findall(r"Error count: (\d+) \(max allowed: (\d+)\)", output)
+    trial_failures = Counter(re.findall(r"Trial task failed for trial (\S+)", output))
+    return any(int(count) > int(limit) > 0 for count, limit in counts) or max(trial_failures.values(), default=0) > 1
+
+
 def describe_lost_actors(class_names: Iterable[str]) -> str:
     """Return the advice for actors of these classes that have died."""
     names = ", ".join(sorted(set(class_names)))
-    return LOST_ACTOR_ADVICE.replace("an actor", f"actor {names}", 1) if names else LOST_ACTOR_ADVICE
+    return LostActorAdvice(LOST_ACTOR_ADVICE.replace("an actor", f"actor {names}", 1) if names else LOST_ACTOR_ADVICE)
 
 
 def get_hang_advice(output: str, conditions: RunConditions = RunConditions.SLOW_FAILOVER) -> list[str]:
@@ -113,6 +131,8 @@ def get_error_advice(output: str, conditions: RunConditions = RunConditions.FAUL
             for error_pattern, text in advice_by_pattern.items()
             if text not in irrelevant_advice and re.search(error_pattern, output)
         ]:
+            if advice_by_pattern is TUNE_TRAIN_ADVICE_BY_PATTERN and has_used_up_max_failures(output):
+                return [USED_UP_FAILURES_ADVICE]
             dead_actors = re.findall(r"\bclass_name: (\w+)", output)
             return [describe_lost_actors(dead_actors) if text == LOST_ACTOR_ADVICE else text for text in advice]
     return []

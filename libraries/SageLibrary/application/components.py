@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple, Self
 
+from sage_lab.faults.on_node.actor_faults import ANY_REPLICA, is_named
 from sage_results.recording.events import Event
 
 DEPLOYMENT_KIND, ACTOR_KIND, PLACEMENT_GROUP_KIND, TASK_KIND = "deployment", "actor", "placement group", "task"
@@ -25,6 +26,11 @@ class Component(NamedTuple):
 
     kind: str
     name: str
+
+    def is_actor(self, name: str = "") -> bool:
+        """Return whether this is an actor class or a deployment, and has ``name`` if that is given."""
+        class_name = f"{ANY_REPLICA}:{self.name}" if self.kind == DEPLOYMENT_KIND else self.name
+        return self.kind in {ACTOR_KIND, DEPLOYMENT_KIND} and (not name or is_named(class_name, name))
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}" + (" (Tune's trials)" if self.name == "ImplicitFunc" else "")

@@ -29,6 +29,10 @@ class FaultCoverage:
         """The number of seconds for which each component ran on worker nodes."""
         self.hit_components: set[Component] = set()
         self.attempt_counts: Counter[Component] = Counter()
+        self.can_hit: Callable[[Component], bool] = lambda _: True
+        """Whether the current fault applies to a component. The others are neither targeted nor reported."""
+        self.unnoticed_deaths: set[Component] = set()
+        """The actors that the fault killed for good, without any effect on the application."""
         self._peak_instance_counts: Counter[Component] = Counter()
         self._long_lived_components: set[Component] = set()
         self._earlier_hit_counts: Counter[Component] = Counter()
@@ -73,7 +77,7 @@ class FaultCoverage:
         targetable_components = [
             component
             for component, seconds in self.run_seconds_by_component.items()
-            if seconds >= MIN_TARGETABLE_RUN_SECONDS
+            if seconds >= MIN_TARGETABLE_RUN_SECONDS and self.can_hit(component)
         ]
         tasks = sorted(
             (component for component in targetable_components if component.kind == TASK_KIND),
@@ -124,7 +128,7 @@ class FaultCoverage:
         required component was never hit. In any case, ``report`` gets the result of `list_hit_and_missed`.
         """
         self._earlier_hit_counts.update(self.hit_components)
-        self.hit_components, self.attempt_counts = set(), Counter()
+        self.hit_components, self.attempt_counts, self.unnoticed_deaths = set(), Counter(), set()
         try:
             yield
             head_only_deployments = [
@@ -137,6 +141,10 @@ class FaultCoverage:
                 raise InconclusiveError(
                     append_advice(f"{format_short_list(head_only_deployments)} ran only on the head", advice)
                 )
+            if dead := self.unnoticed_deaths.intersection(self.remaining_targets):
+                problem = f"{format_short_list(dead)} died for good, and no call of it failed"
+                advice = "if the application needs it, give it max_restarts, and keep calling it or check the result"
+                raise InconclusiveError(append_advice(problem, advice))
             if missed_components := self.remaining_targets:
                 advice = "let the application use it for some more seconds"
                 raise InconclusiveError(
@@ -158,11 +166,13 @@ class FaultCoverage:
         missed = (
             f"{component}{self._format_miss_reason(component)}"
             for component in self._peak_instance_counts.keys() - self.hit_components
-            if component.kind != TASK_KIND or component in self._long_lived_components
+            if self.can_hit(component) and (component.kind != TASK_KIND or component in self._long_lived_components)
         )
         return sorted(map(str, self.hit_components)), sorted(missed)
 
     def _format_miss_reason(self, component: Component) -> str:
+        if component in self.unnoticed_deaths:
+            return " (died unnoticed)"
         if component not in self.run_seconds_by_component:
             return " (on the head)"
         return " (too short-lived)" if self.run_seconds_by_component[component] < MIN_TARGETABLE_RUN_SECONDS else ""

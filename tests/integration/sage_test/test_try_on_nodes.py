@@ -101,6 +101,39 @@ class Answer:
         return self.key
 app = Answer.bind()
 """
+ENGINE = """
+import subprocess
+from ray import serve
+@serve.deployment(num_replicas=2, max_replicas_per_node=1, health_check_period_s=1)
+class Model:
+    def __init__(self):
+        self.engine = subprocess.Popen(["cat"], stdin=subprocess.PIPE)
+    def {0}(self):
+        assert self.engine.poll() is None
+    def __call__(self, _):
+        self.{0}()
+        return 42
+app = Model.bind()
+"""
+RESTARTED_STORE = """
+import ray
+from ray import serve
+@ray.remote(num_cpus=0.1, max_restarts=-1)
+class Store:
+    value = 0
+    def fill(self):
+        self.value = 42
+    def read(self):
+        return self.value
+@serve.deployment
+class Front:
+    def __init__(self):
+        self.store = Store.remote()
+        self.store.fill.remote()
+    async def __call__(self, _):
+        return await self.store.read.remote()
+app = Front.bind()
+"""
 CASES = {
     "swallowed errors": (SWALLOWS, "power cut", 1, "but lost 1 call of step"),
     "a rare actor": (RARE_ACTOR, "raylet killed", 1, "Hit: actor Single."),
@@ -153,6 +186,20 @@ def test_an_application_gets_its_verdict(start, program, fault, status, text):
     process = start(program, fault)
     output = process.communicate(timeout=600)[0]
     assert (process.returncode, text in output) == (status, True), output
+
+
+@pytest.mark.parametrize(("method", "status"), [("check_engine", 1), ("check_health", 0)])
+def test_a_dead_engine_shows_a_missing_health_check(start, method, status):
+    process = start(ENGINE.format(method), "child processes killed", "--should=answer at least 60 %")
+    output = process.communicate(timeout=600)[0]
+    assert (process.returncode, "let its check_health raise" in output) == (status, bool(status)), output
+
+
+def test_a_killed_actor_is_not_advised_to_get_the_restarts_that_it_has(start):
+    process = start(RESTARTED_STORE, "actor killed", "--target=the node of actor Store", "--expect=42")
+    output = process.communicate(timeout=600)[0]
+    assert (process.returncode, "actor Store, which lost its state" in output) == (1, True), output
+    assert ("max_restarts" in output, "num_replicas" in output) == (False, False), output
 
 
 def test_a_sound_service_passes_without_any_option(start):

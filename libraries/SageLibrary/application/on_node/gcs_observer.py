@@ -16,7 +16,7 @@ import os
 import re
 import sys
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -28,6 +28,9 @@ RAY_LIBRARY_PATTERN = re.compile(r"ray\.(air|data|rllib|serve|train|tune)\b")
 """Matches the Ray libraries that replace their failed actors and report lost work themselves."""
 INTERNAL_METHOD_PATTERN = re.compile(r".*\.__(init|ray_\w+)__$")
 CRASH_REASONS = {"WORKER_DIED", "NODE_DIED"}
+LOST_CALL_ERRORS = {*CRASH_REASONS, "ACTOR_DIED", "ACTOR_UNAVAILABLE", "LOCAL_RAYLET_DIED", "OUT_OF_MEMORY"}
+ACTOR_ID_BYTES = 16
+"""The id of an actor's task ends with the id of that actor."""
 
 
 class GcsReader:
@@ -139,6 +142,83 @@ class GcsReader:
         )
         return {key: dict(+counts_by_name) for key, counts_by_name in counts_by_outcome.items()}
 
+    def read_fates(self) -> dict[str, Any]:
+        """Return the application's actors that died or restarted, and the functions that used up their retries."""
+        attempts, actors = self._list_task_attempts(), self._list_actors(None)
+        calls_by_actor: dict[bytes, list[Any]] = defaultdict(list)
+        last_submission_by_actor: dict[bytes, int] = defaultdict(int)
+        for attempt in attempts:
+            calls_by_actor[attempt.task_id[-ACTOR_ID_BYTES:]].append(attempt)
+            caller = attempt.task_info.parent_task_id[-ACTOR_ID_BYTES:]
+            submitted_at = min(attempt.state_updates.state_ts_ns.values(), default=0)
+            last_submission_by_actor[caller] = max(last_submission_by_actor[caller], submitted_at)
+        fates = []
+        for actor in actors:
+            module = actor.function_descriptor.python_function_descriptor.module_name
+            is_library = RAY_LIBRARY_PATTERN.match(module) or actor.class_name.startswith("ServeReplica:")
+            if is_library or not (outcome := self._get_actor_outcome(actor)):
+                continue
+            calls = calls_by_actor[actor.actor_id]
+            last_call_end = max((at for call in calls for at in call.state_updates.state_ts_ns.values()), default=0)
+            age = time.time() - max(actor.timestamp, actor.end_time) / 1000
+            fates.append(
+                {
+                    "name": actor.class_name,
+                    "outcome": outcome,
+                    "max_restarts": actor.max_restarts,
+                    "age": 0.0 if outcome == "restarting" else age,
+                    "retries": self._count_retries_of_lost_calls(calls, self._common_pb2.ACTOR_TASK),
+                    "pulls_work": last_submission_by_actor[actor.actor_id] > last_call_end,
+                    "was_replaced": any(
+                        other.class_name == actor.class_name and other.start_time > actor.end_time > 0
+                        for other in actors
+                    ),
+                }
+            )
+        exceptions = Counter(one.task_id for one in attempts if self._get_error(one) == "TASK_EXECUTION_EXCEPTION")
+        return {
+            "actors": fates,
+            "task_retries": self._count_retries_of_lost_calls(attempts, self._common_pb2.NORMAL_TASK),
+            "retries_exceptions": min(
+                (exceptions[one.task_id] for one in self._select_last_attempts(attempts) if self._get_error(one)),
+                default=0,
+            )
+            > 1,
+        }
+
+    @staticmethod
+    def _get_actor_outcome(actor: Any) -> str:  # noqa: ANN401 - a protobuf message from Ray
+        cause = actor.death_cause.actor_died_error_context
+        if actor.state == actor.RESTARTING:
+            return "restarting"
+        if actor.state == actor.DEAD and "INTENDED_" not in cause.error_message:
+            if cause.Reason.Name(cause.reason) in CRASH_REASONS or actor.death_cause.HasField("oom_context"):
+                return "dead"
+            if actor.num_restarts and actor.death_cause.HasField("creation_task_failure_context"):
+                return "failed to restart"
+            if cause.reason == cause.OWNER_DIED and not actor.num_restarts:
+                return "orphaned"
+        return "restarted" if actor.num_restarts else ""
+
+    def _count_retries_of_lost_calls(self, attempts: list[Any], task_type: int) -> int | None:
+        """Return the fewest retries of any function that lost a call to a death, or None if no call was lost.
+
+        Ray's tables lack the retry settings, so only the attempts show them.
+        """
+        retries_by_name = {one.task_info.func_or_class_name: one.attempt_number for one in attempts}
+        return min(
+            (
+                retries_by_name[task.task_info.func_or_class_name]
+                for task in self._select_last_attempts(attempts)
+                if task.task_info.type == task_type and self._get_error(task) in LOST_CALL_ERRORS
+            ),
+            default=None,
+        )
+
+    def _get_error(self, task: Any) -> str:  # noqa: ANN401 - a protobuf message from Ray
+        has_failed = self._get_task_state(task) == "FAILED"
+        return str(self._common_pb2.ErrorType.Name(task.state_updates.error_info.error_type)) if has_failed else ""
+
     def list_detached_actors(self) -> list[tuple[str, str]]:
         """Return the namespace and name of each of the application's actors that outlive their job."""
         return [
@@ -238,6 +318,7 @@ def main(ignore_pattern: str, job_scope: str) -> None:
     gcs.refresh_job_ids()
     write_event("tally", gcs.count_task_and_actor_outcomes())
     write_event("detached", {"actors": gcs.list_detached_actors()})
+    write_event("fates", gcs.read_fates())
 
 
 if __name__ == "__main__":

@@ -31,6 +31,7 @@ STATUS_POLL_INTERVAL_SECONDS = 0.5 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
 WAIT_FOR_NEXT_DEPLOY_SECONDS = 3.0
 """How long to wait for another ``serve.run`` call before assuming that a script has finished deploying."""
 DRIVER_DIRECTORY = Path(__file__).absolute().parent
+ADVISED_SETTINGS = ("max_replicas_per_node", "health_check_period_s", "health_check_timeout_s")
 SERVE_KEPT_STATUS = 75
 """The exit status that says that Serve still runs, and has no application."""
 
@@ -52,6 +53,7 @@ def extract_serve_status(details: dict[str, Any]) -> dict[str, Any]:
                     "min_replicas": (deployment["deployment_config"].get("autoscaling_config") or {}).get(
                         "min_replicas"
                     ),
+                    **{key: value for key, value in deployment["deployment_config"].items() if key in ADVISED_SETTINGS},
                 }
                 for name, deployment in application["deployments"].items()
             },

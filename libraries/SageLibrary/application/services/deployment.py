@@ -17,7 +17,7 @@ from sage_results.recording.advice import append_advice, prefix_message
 from sage_results.recording.events import Event, parse_events
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, DeadlineError, InconclusiveError, InfraError
-from SageLibrary.application.advice import RunConditions, get_error_advice
+from SageLibrary.application.advice import LostActorAdvice, RunConditions, get_error_advice
 from SageLibrary.application.components import (
     Placement,
     PlacementHistory,
@@ -44,7 +44,7 @@ from SageLibrary.application.staging import (
 )
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import (
-    find_application_processes,
+    find_replica_deployments,
     kill_replicas,
     list_ray_worker_titles,
     list_replica_deployment_names,
@@ -318,13 +318,12 @@ class ServiceDeployment:
             self._driver.poll_progress(scale_seconds(2 * POLL_SECONDS), len(self._driver_progress.output))
         return False
 
-    def list_replica_processes(self) -> set[tuple[str, str]]:
-        """Return the node and the pid of each replica."""
+    def list_replica_processes(self) -> set[tuple[str, str, str]]:
+        """Return the node, the pid and the deployment of each replica."""
         return {
-            (node.name, pid)
+            (node.name, pid, deployment)
             for node in list_cluster_nodes(self._context)
-            for pid, title in find_application_processes(node).items()
-            if title.startswith("ServeReplica")
+            for pid, deployment in find_replica_deployments(node).items()
         }
 
     def await_replica_recovery(self, timeout_seconds: float) -> Event:
@@ -350,7 +349,8 @@ class ServiceDeployment:
         status = str(self.status) if self._driver_progress.is_running else "Serve has ended"
         return append_advice(
             "\n".join([status, *reason.strip().splitlines()[-MAX_ERROR_MESSAGE_LINES:]]),
-            *get_error_advice(reason, conditions),
+            # Advice on actors comes from Ray's record of them, in `Diagnosis`.
+            *(hint for hint in get_error_advice(reason, conditions) if not isinstance(hint, LostActorAdvice)),
         )
 
     def count_max_replicas_per_node(self, target_nodes: Sequence[str]) -> Counter[str]:

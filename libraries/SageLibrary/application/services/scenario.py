@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass
@@ -10,11 +11,14 @@ from datetime import timedelta
 from robot.api import logger
 
 from sage_cli.waiting import Deadline, poll
+from sage_lab import LabError
+from sage_lab.faults import FaultKind
 from sage_lab.providers import Machine
 from sage_results.recording.events import Event
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
-from sage_results.recording.verdict import ApplicationError
+from sage_results.recording.verdict import ApplicationError, InfraError
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check_command
+from SageLibrary.application.fates import ActorFate, ActorOutcome, Fates
 from SageLibrary.application.services.answers import AnswerChecker
 from SageLibrary.application.services.deployment import (
     FIRST_RESPONSE_TIMEOUT_SECONDS,
@@ -29,6 +33,7 @@ from SageLibrary.application.services.upgrade import Upgrade
 from SageLibrary.application.staging import (
     NODE_SCRIPTS_DIRECTORY,
     ensure_cluster_ready,
+    start_gcs_monitor,
 )
 from SageLibrary.arguments.faults import NO_FAULT, NODE_KILLING_FAULTS
 from SageLibrary.arguments.row import ScenarioRow
@@ -91,7 +96,12 @@ class ServiceScenario:
             raise ValueError("an upgrade cannot be followed without the head; test the two in separate rows")
         self.was_redeployed = False
         self._recovery_deadline: Deadline | None = None
-        self._recovered_replicas: set[tuple[str, str]] = set()
+        self._recovered_replicas: set[tuple[str, str, str]] = set()
+        self.kills_children = FaultKind.CHILD_PROCESSES_KILLED in row.faults.names
+        self._first_replicas = self._deployment.list_replica_processes()
+        self.replaced_deployments: set[str] = set()
+        """The deployments that lost a replica during the traffic."""
+        self._start_time, self._traffic_end_time = time.monotonic(), math.inf
 
     def run(self, baseline: history.History | None) -> WorkloadEvaluation:
         """Inject and heal the row's faults under traffic, and return the evaluation of the recorded history."""
@@ -110,6 +120,20 @@ class ServiceScenario:
         finally:
             self._service.write_verifier.is_disturbed = False
             self._deployment.record_output_in_timeline()
+
+    def query_actor_fates(self) -> list[ActorFate]:
+        """Return the service's own actors that died or restarted during the traffic, as far as Ray can tell."""
+        try:
+            actors = Fates.from_events(start_gcs_monitor(self._context, include_existing_jobs=True).stop()).actors
+        except (InfraError, LabError) as error:  # missing advice must not hide the row's failure
+            logger.info(f"there is no advice on actors, because Ray's record of them cannot be read: {error}")
+            return []
+        return [
+            actor
+            for actor in actors
+            if self._start_time <= actor.changed_at <= self._traffic_end_time
+            or actor.outcome is ActorOutcome.RESTARTING
+        ]
 
     def _start_traffic(self) -> TrafficGenerator:
         if self._service.request_mix.has_flows:  # an earlier row may have ended the sessions
@@ -149,25 +173,31 @@ class ServiceScenario:
         if self.is_head_lost and self._deployment.resume_after_head_loss():
             self.was_redeployed = True
             self._endpoint = self._traffic.endpoint = self._deployment.choose_endpoint()
+        if self.kills_children:  # Serve counts the replica as running until its health checks have failed
+            self._await_answers()
         self._await_replicas()
         if self._deployment.is_running:
             self._recovered_replicas = self._deployment.list_replica_processes()
             # Serve's status shows neither a dead connection to a database nor a handle to a dead actor.
-            stall_limits = (promise.max_stall_duration for promise in self._promises)
-            start_time, self._recovery_deadline = (
-                time.monotonic(),
-                Deadline(
-                    _choose_timeout(RECONNECT_TIMEOUT_SECONDS, stall_limits)
-                    if self._is_disturbed
-                    else scale_seconds(RECOVERED_TRAFFIC_SECONDS)
-                ),
-            )
-            poll(
-                lambda: self._traffic.is_answering(start_time),
-                self._recovery_deadline,
-                interval_seconds=scale_seconds(POLL_SECONDS / 4),
-            )
+            if not self.kills_children or self._recovered_replicas != self._first_replicas:
+                self._await_answers()
         self._record_event("driver ended", "head", said=self._deployment.describe_status())
+
+    def _await_answers(self) -> None:
+        stall_limits = (promise.max_stall_duration for promise in self._promises)
+        start_time, self._recovery_deadline = (
+            time.monotonic(),
+            Deadline(
+                _choose_timeout(RECONNECT_TIMEOUT_SECONDS, stall_limits)
+                if self._is_disturbed
+                else scale_seconds(RECOVERED_TRAFFIC_SECONDS)
+            ),
+        )
+        poll(
+            lambda: self._traffic.is_answering(start_time),
+            self._recovery_deadline,
+            interval_seconds=scale_seconds(POLL_SECONDS / 4),
+        )
 
     def _await_replicas(self) -> None:
         """Wait for all replicas. Without a lost node they may not fit, so they are then awaited only if promised."""
@@ -180,6 +210,10 @@ class ServiceScenario:
 
     def _check_afterwards(self) -> None:
         """Collect the evidence that needs a quiet service. New replicas come last, as they would hide a broken one."""
+        self._traffic_end_time = time.monotonic()
+        if self._recovery_deadline:
+            lost_replicas = self._first_replicas - self._deployment.list_replica_processes()
+            self.replaced_deployments = {deployment for _, _, deployment in lost_replicas}
         grace_period = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS))
         if self._recovery_deadline:
             checker = AnswerChecker(self._service.request_mix, self._endpoint, is_upgraded=self._deployment.is_upgraded)

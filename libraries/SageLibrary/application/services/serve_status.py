@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 RUNNING_STATE = "RUNNING"
+DEFAULT_HEALTH_CHECK_SECONDS = {"health_check_period_s": 10, "health_check_timeout_s": 30}
 _SLOW_START_PATTERN = re.compile(r"have taken more than \S+ to initialize|may be caused by a slow ")
 
 
@@ -79,11 +80,11 @@ class ServeStatus:
     def find_single_points_of_failure(
         self, replicas_on_faulted_nodes: Mapping[str, int]
     ) -> list[tuple[str, Mapping[str, Any]]]:
-        """Return the deployments that have one replica, or all replicas on a node that the fault hits."""
+        """Return the deployments whose replicas all run on one node that the fault hits."""
         return [
             (name, deployment)
             for name, deployment in self.deployments
-            if replicas_on_faulted_nodes
+            if name in replicas_on_faulted_nodes
             and (count := deployment["replicas"].get(RUNNING_STATE, 0))
             and count in {1, replicas_on_faulted_nodes.get(name)}
         ]
@@ -100,12 +101,28 @@ class ServeStatus:
                 "num_replicas" if deployment.get("min_replicas") is None else "autoscaling_config.min_replicas"
             )
             if count == 1:
-                suggestions.append(
-                    f"{name} has one replica: set {replica_count_setting} to 2 or more, and max_replicas_per_node to 1"
-                )
+                spread = ", and max_replicas_per_node to 1" * (deployment.get("max_replicas_per_node") != 1)
+                suggestions.append(f"{name} has one replica: set {replica_count_setting} to 2 or more{spread}")
             else:
-                suggestions.append(f"all replicas of {name} ran on one node: set max_replicas_per_node to 1")
+                suggestions.append(f"all replicas of {name} ran on one node: {self.suggest_spreading(name)}")
         return suggestions
+
+    def suggest_spreading(self, name: str) -> str:
+        """Suggest the setting that keeps a deployment's replicas on different nodes."""
+        limit = dict(self.deployments).get(name, {}).get("max_replicas_per_node")
+        if limit == 1:
+            return "leave room for a replica on another node"
+        return f"lower max_replicas_per_node from {limit} to 1" if limit else "set max_replicas_per_node to 1"
+
+    def list_slow_health_settings(self, names: Collection[str]) -> list[str]:
+        """Return the health check settings that one of the named deployments has not lowered."""
+        return [
+            setting
+            for setting, default in DEFAULT_HEALTH_CHECK_SECONDS.items()
+            if any(
+                deployment.get(setting, default) >= default for name, deployment in self.deployments if name in names
+            )
+        ]
 
 
 def _has_enough_replicas(deployment: Mapping[str, Any]) -> bool:

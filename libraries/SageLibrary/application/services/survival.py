@@ -16,10 +16,12 @@ from sage_results.recording.advice import AdvisedMessage, append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.row_result import PromiseState
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
-from SageLibrary.application.advice import describe_lost_actors
 from SageLibrary.application.components import (
     ACTOR_KIND,
+    DEPLOYMENT_KIND,
     HEAD_NODE_NAME,
+    Component,
+    Placement,
     find_components_on_nodes,
     find_worker_with_most_instances,
 )
@@ -31,6 +33,7 @@ from SageLibrary.application.services.deployment import (
     REPLICA_RECOVERY_TIMEOUT_SECONDS,
     ServiceDeployment,
 )
+from SageLibrary.application.services.diagnosis import Diagnosis
 from SageLibrary.application.services.read_back import READ_BY_ID_BLIND_SPOT, WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.scenario import ServiceScenario, ServiceUnderTest
@@ -45,19 +48,18 @@ from SageLibrary.application.spec.service import Service
 from SageLibrary.application.staging import (
     ensure_cluster_ready,
 )
-from SageLibrary.arguments.faults import NO_FAULT
+from SageLibrary.arguments.faults import ACTOR_FAULTS, NO_FAULT
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import EACH_COMPONENT, REPLICA_OF, Target
 from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import get_targeted_dependencies
-from SageLibrary.steps.faults import skip_if_any_fault_unsupported
+from SageLibrary.steps.faults import has_actor_to_hit, skip_if_any_fault_unsupported
 from SageLibrary.stress.search_space import SearchSpace
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work import history
 from SageLibrary.work.judge import WorkloadEvaluation, evaluate_history
 from SageLibrary.work.promise import BE_RIGHT_PHRASE, Promise
 from SageLibrary.work.promise_results import describe_broken_promises, select_results
-from SageLibrary.work.recovery import ANSWER_AGAIN_PHRASE
 from SageLibrary.work.writes import DUPLICATE_NO_WRITE_PHRASE, DUPLICATE_READ_BACK_ADVICE, WRITE_PROMISE_PHRASES
 
 PROBE_REPEAT_COUNT = 6
@@ -70,21 +72,6 @@ WARM_UP_TIMEOUT_SECONDS, SCALE_UP_TIMEOUT_SECONDS = 10.0, 60.0
 
 By default, Serve adds replicas only after 30 s.
 """
-RECONNECT_ADVICE = (
-    "reconnect to the dependency after an error, or let check_health fail so that Serve replaces the replica"
-)
-UNNOTICED_FAILURE_ADVICE = (
-    "a replica still depends on something that is gone, such as an actor: "
-    "create it again after an error, or let check_health fail so that Serve replaces the replica"
-)
-HEAD_LOSS_ADVICE = (
-    "the service ended with its head, and was deployed again: "
-    "to keep it answering, set recovery.keep_workers, or GCS fault tolerance in KubeRay (--gcs-fault-tolerance)"
-)
-LOST_REQUESTS_ADVICE = (
-    "Serve does not repeat the requests that a lost replica had accepted: retry them in the client, "
-    "and lower health_check_period_s and health_check_timeout_s so that it is replaced sooner"
-)
 
 
 class ServedApplication:
@@ -160,7 +147,7 @@ class ServedApplication:
                 # Redeploy, so that this fault is not blamed for the effect of the previous fault.
                 if self._deployment.is_upgraded or self._deployment.find_deployments_left_on_one_node():
                     self._deployment.deploy()
-                placement = self._deployment.query_actor_placement()
+                placement = self._query_placement(row)
                 instance_counts = Counter({component: nodes.total() for component, nodes in placement.items()})
                 coverage.record_components(
                     instance_counts,
@@ -170,18 +157,34 @@ class ServedApplication:
                     break
                 if worker := find_worker_with_most_instances(placement, component, coverage.remaining_targets):
                     components_on_worker = find_components_on_nodes(placement, [worker])
+                    if row.faults.hits_one_actor:
+                        components_on_worker = {component}
+                    aimed_row = replace(row.aim_at_actor(component.name), target=Target(worker))
                     coverage.hit_components |= components_on_worker
                     actors = [candidate.name for candidate in components_on_worker if candidate.kind == ACTOR_KIND]
-                    evaluations.append(
-                        self._run_fault_scenario(replace(row, target=Target(worker)), should, upgrade, actors)
-                    )
+                    evaluations.append(self._run_fault_scenario(aimed_row, should, upgrade, actors))
         if not evaluations:
             raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
         advice = [
-            f"all replicas of {name} share one node afterwards: set max_replicas_per_node"
+            f"all replicas of {name} share one node afterwards: {self._deployment.status.suggest_spreading(name)}"
             for name in self._deployment.find_deployments_left_on_one_node()
         ]
         return self._summarize(evaluations, coverage.summary, *advice)
+
+    def _query_placement(self, row: ScenarioRow) -> Placement:
+        """Return the components that the row's faults can hit. Raises InconclusiveError if they find no actor."""
+        placement = self._deployment.query_actor_placement()
+        if ACTOR_FAULTS.isdisjoint(row.faults.names):
+            return placement
+        reachable: dict[Component, Counter[str]] = {}
+        for component, counts in placement.items():
+            for node, count in counts.items():
+                if component.is_actor(row.actor) and has_actor_to_hit(self._context, row.faults, node, component.name):
+                    reachable.setdefault(component, Counter())[node] = count
+        if not reachable:
+            problem = f"'{row.faults}' found nothing to kill in {row.actor or 'any replica or actor of the service'}"
+            raise InconclusiveError(append_advice(problem, "name an actor that has such a process, or another fault"))
+        return reachable
 
     def _summarize(self, evaluations: Sequence[WorkloadEvaluation], coverage: str = "", *advice: str) -> str:
         """Record the summary of a row that passed, and return its message."""
@@ -265,10 +268,14 @@ class ServedApplication:
     ) -> WorkloadEvaluation:
         context, deployment = self._context, self._deployment
         deployment.await_replicas(0.0)  # refreshes the Serve status
-        row = replace(row, target=row.target.resolved(context.lab.nodes))
+        row = replace(row.aim_at_actor(), target=row.target.resolved(context.lab.nodes))
         service = ServiceUnderTest(context, deployment, self._request_mix, self._write_verifier)
         scenario = ServiceScenario(service, row, promises, upgrade)
         status, hit_replicas = deployment.status, deployment.count_max_replicas_per_node(scenario.targets)
+        if row.faults.hits_one_actor:  # it spares the other replicas on its node
+            hit_replicas = Counter(
+                name for name in hit_replicas if Component(DEPLOYMENT_KIND, name).is_actor(row.actor)
+            )
         self._last_scenario_failed = True
         evaluation = scenario.run(self._baseline_history if scenario.targets or upgrade else None)
         self._last_scenario_failed = bool(evaluation.violations)
@@ -276,24 +283,23 @@ class ServedApplication:
             figures = list_service_figures(stats, evaluation)
             context.rows.add_injection(scenario.targets, (stats.begin, stats.end), evaluation.results, figures)
         # A single point of failure explains a backlog of requests, so the lab's capacity is then no excuse.
-        if scenario.was_redeployed or hit_actors or status.find_single_points_of_failure(hit_replicas):
-            advice = [
-                *[HEAD_LOSS_ADVICE] * scenario.was_redeployed,
-                *status.suggest_settings(hit_replicas),
-                *[describe_lost_actors(hit_actors)] * bool(hit_actors),
-            ]
-        elif scenario.targets and (congestion := describe_congestion(evaluation, self._request_mix.rate)):
+        is_explained = scenario.was_redeployed or hit_actors or status.find_single_points_of_failure(hit_replicas)
+        # So does a replica that stays in service without its child processes.
+        may_be_congested = scenario.targets and not is_explained and not scenario.kills_children
+        if may_be_congested and (congestion := describe_congestion(evaluation, self._request_mix.rate)):
             raise InconclusiveError(AdvisedMessage(congestion, appendix=evaluation.format_latency()))
-        else:
-            advice = self._advise(row, evaluation)
+        advice = []
+        if broken := select_results(evaluation.results, PromiseState.BROKEN):
+            advice = Diagnosis(
+                row,
+                [result.promise for result in broken],
+                status,
+                hit_replicas,
+                scenario.replaced_deployments,
+                scenario.query_actor_fates(),
+                has_lost_requests=any(stats.lost for stats in evaluation.workload_stats),
+                was_redeployed=scenario.was_redeployed,
+            ).advise()
         scenario.runner.raise_unless_passed(evaluation, *advice)
         deployment.staged_application.check_shared_directory_was_used(row.faults)
         return evaluation
-
-    def _advise(self, row: ScenarioRow, evaluation: WorkloadEvaluation) -> list[str]:
-        broken_promises = [result.promise for result in select_results(evaluation.results, PromiseState.BROKEN)]
-        is_dependency_targeted = bool(get_targeted_dependencies(self._context, row.target))
-        if ANSWER_AGAIN_PHRASE in broken_promises:
-            return [RECONNECT_ADVICE if is_dependency_targeted else UNNOTICED_FAILURE_ADVICE] * (row.faults != NO_FAULT)
-        has_lost_requests = evaluation.workload_stats[0].lost and row.faults != NO_FAULT and not is_dependency_targeted
-        return [LOST_REQUESTS_ADVICE] if has_lost_requests else []

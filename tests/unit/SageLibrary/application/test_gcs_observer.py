@@ -5,6 +5,9 @@ from unittest.mock import MagicMock
 import pytest
 from ray.core.generated import common_pb2, gcs_pb2
 
+from sage_results.recording.events import Event
+from SageLibrary.application import advice
+from SageLibrary.application.fates import Fates
 from SageLibrary.application.on_node.gcs_observer import GcsReader
 
 
@@ -22,12 +25,16 @@ def make_attempt(error=None, name="step", task_type="NORMAL_TASK", attempt_numbe
 
 
 @pytest.fixture
-def count_outcomes(monkeypatch):
+def tables(monkeypatch):
     tables = MagicMock()
     tables.get_job_table.return_value = [gcs_pb2.JobTableData(job_id=b"job").SerializeToString()]
     monkeypatch.setenv("RAY_ADDRESS", "127.0.0.1:6379")
     monkeypatch.setattr("ray._raylet.GlobalStateAccessor", lambda _options: tables)
+    return tables
 
+
+@pytest.fixture
+def count_outcomes(tables):
     def count(*attempts):
         tables.get_task_events.return_value = attempts
         reader = GcsReader("internal", 0)
@@ -72,3 +79,56 @@ def test_the_children_of_a_retried_attempt_are_not_lost(count_outcomes, submitte
         make_attempt("WORKER_DIED", "grandchild", task_id=b"grandchild", parent=b"child", at=submitted_at + 1),
     )
     assert counts["failed"] == failed
+
+
+ACTOR_ID = b"a" * 16
+CALL = {"name": "Store.read", "task_type": "ACTOR_TASK", "task_id": b"call" + ACTOR_ID}
+
+
+def make_actor(reason, **fields):
+    cause = {"actor_died_error_context": {"reason": reason}}
+    return gcs_pb2.ActorTableData(
+        actor_id=ACTOR_ID, job_id=b"job", class_name="Store", state="DEAD", death_cause=cause, **fields
+    ).SerializeToString()
+
+
+def read_fates(tables, actors, attempts):
+    tables.get_actor_table.return_value, tables.get_task_events.return_value = actors, attempts
+    reader = GcsReader("internal", 0)
+    reader.refresh_job_ids()
+    return Fates.from_events([Event(0, "fates", "head", reader.read_fates())])
+
+
+@pytest.mark.parametrize(
+    ("actor", "attempt_number", "wanted", "unwanted"),
+    [
+        (make_actor("NODE_DIED"), 0, "give it max_restarts", "raise"),
+        (make_actor("NODE_DIED", max_restarts=1, num_restarts=1), 0, "used up its max_restarts of 1", "give"),
+        (make_actor("OWNER_DIED", max_restarts=-1), 0, "detached", "max_restarts"),
+        (make_actor("REF_DELETED", max_restarts=-1, num_restarts=1), 0, "give them max_task_retries", "max_restarts"),
+        (make_actor("OWNER_DIED", max_restarts=-1, num_restarts=1), 2, "used up their max_task_retries", "give"),
+    ],
+    ids=["no restarts", "too few restarts", "orphan", "no retries", "too few retries"],
+)
+def test_an_actor_is_advised_only_what_it_lacks(tables, actor, attempt_number, wanted, unwanted):
+    fates = read_fates(tables, [actor], [make_attempt("ACTOR_DIED", attempt_number=attempt_number, **CALL)])
+    (hint,) = fates.refine(advice.get_error_advice("ActorDiedError"))
+    assert (wanted in hint, unwanted in hint) == (True, False)
+
+
+@pytest.mark.parametrize("error", ["WorkerCrashedError", "OutOfMemoryError"])
+@pytest.mark.parametrize(("retries", "wanted"), [(0, "give it max_retries"), (3, "died 4 times")])
+def test_a_task_is_advised_by_its_attempts(tables, error, retries, wanted):
+    fates = read_fates(tables, [], [make_attempt("WORKER_DIED", attempt_number=retries)])
+    hints = " ".join(fates.refine(advice.get_error_advice(error)))
+    assert (wanted in hints, "give" in hints) == (True, not retries)
+
+
+@pytest.mark.parametrize(("submitted_at", "is_busy"), [(4, False), (6, True)])
+def test_an_actor_that_makes_calls_by_itself_is_busy(tables, submitted_at, is_busy):
+    attempts = [make_attempt(at=5, **CALL), make_attempt(parent=CALL["task_id"], at=submitted_at)]
+    assert bool(read_fates(tables, [make_actor("NODE_DIED")], attempts).dead_busy_actors) == is_busy
+
+
+def test_an_actor_that_the_application_ended_has_no_fate(tables):
+    assert not read_fates(tables, [make_actor("RAY_KILL")], []).actors

@@ -220,7 +220,7 @@ class ReplicasKeepDying(Prices):
     pids = itertools.count()
 
     def list_replicas(self):
-        return {next(self.pids)}
+        return {("worker-1", next(self.pids), "Shop")}
 
 
 class LosesOneMoreReplica(Prices):
@@ -228,7 +228,7 @@ class LosesOneMoreReplica(Prices):
 
     def list_replicas(self):
         self.listings += 1
-        return {self.listings == 1}
+        return {("worker-1", self.listings <= 2, "Shop")}  # before the fault, and at the recovery
 
 
 class DropsStaleConnections(Prices):

@@ -1,0 +1,62 @@
+"""Advice follows from what happened, and names no setting that the application has."""
+
+from datetime import timedelta
+
+import pytest
+
+from SageLibrary.application.advice import USED_UP_FAILURES_ADVICE, get_error_advice
+from SageLibrary.application.fates import ActorFate, ActorOutcome
+from SageLibrary.application.services.diagnosis import LOST_REQUESTS_ADVICE, UNNOTICED_CHILD_ADVICE, Diagnosis
+from SageLibrary.application.services.serve_status import ServeStatus
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.row import ScenarioRow
+from SageLibrary.arguments.target import Target
+
+LOST_REPLICA = {"replaced_deployments": ["Model"], "has_lost_requests": True}
+
+
+def advise(promise, fault="power cut", replicas=2, hit=0, settings=None, **evidence):
+    deployments = {
+        "Model": {"replicas": {"RUNNING": replicas}, **(settings or {})},
+        "Spared": {"replicas": {"RUNNING": 1}},
+    }
+    row = ScenarioRow(Faults(fault), Target("worker-1"), timedelta(0), "", Moment(), {})
+    status = ServeStatus({"app": {"deployments": deployments}})
+    return Diagnosis(row, [promise], status, {"Model": hit} if hit else {}, **evidence).advise()
+
+
+def test_only_the_deployment_that_was_hit_is_told_what_it_lacks():
+    hints = advise("lose nothing", replicas=1, hit=1, settings={"max_replicas_per_node": 1})
+    assert hints == ["Model has one replica: set num_replicas to 2 or more"]
+    assert "from 2 to 1" in advise("lose nothing", hit=2, settings={"max_replicas_per_node": 2})[0]
+
+
+@pytest.mark.parametrize("promise", ["be right", "lose no write", "answer again"])
+def test_more_replicas_are_no_cure_for_lasting_damage(promise):
+    assert "num_replicas" not in str(advise(promise, replicas=1, hit=1))
+
+
+def test_health_checks_are_not_lowered_twice():
+    assert "lower health_check_period_s and health_check_timeout_s" in advise("lose nothing", **LOST_REPLICA)[0]
+    settings = {"health_check_period_s": 1, "health_check_timeout_s": 2}
+    assert advise("lose nothing", settings=settings, **LOST_REPLICA) == [LOST_REQUESTS_ADVICE]
+
+
+def test_a_health_check_is_advised_only_if_the_replica_stayed():
+    assert advise("answer again", "child processes killed") == [UNNOTICED_CHILD_ADVICE]
+    (hint,) = advise("lose nothing", "child processes killed", **LOST_REPLICA)
+    assert ("check_health" in hint, "lower health_check_period_s" in hint) == (False, True)
+
+
+@pytest.mark.parametrize(("promise", "wanted"), [("be right", "lost its state"), ("stall at most 5 s", "was away")])
+def test_a_restarted_actor_needs_no_restarts(promise, wanted):
+    (hint,) = advise(promise, actors=[ActorFate("Store", ActorOutcome.RESTARTED, -1)])
+    assert (wanted in hint, "max_restarts" in hint) == (True, False)
+
+
+@pytest.mark.parametrize("limit", [0, 2])
+def test_training_that_has_max_failures_is_told_to_raise_it(limit):
+    train = f"Error count: {limit + 1} (max allowed: {limit})\nWorkerGroupError"
+    tune = "Trial task failed for trial a_0\n" * (limit + 1) + "Trials did not complete"
+    assert [get_error_advice(output) == [USED_UP_FAILURES_ADVICE] for output in (train, tune)] == [bool(limit)] * 2
