@@ -44,6 +44,11 @@ class FaultCoverage:
             component for component in run_times if run_times[component] >= MIN_TARGETABLE_RUN_SECONDS
         }
 
+    def exclude(self, component: Component) -> None:
+        """Record that the current fault does not apply to a component."""
+        can_hit = self.can_hit
+        self.can_hit = lambda other: other != component and can_hit(other)
+
     def record_early_job_finish(self, target: Component, run_times: Mapping[Component, float]) -> None:
         """Record how long each component ran in a job that ended before the fault could be injected.
 

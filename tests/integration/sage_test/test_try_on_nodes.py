@@ -202,6 +202,13 @@ def test_a_killed_actor_is_not_advised_to_get_the_restarts_that_it_has(start):
     assert ("max_restarts" in output, "num_replicas" in output) == (False, False), output
 
 
+def test_a_killed_actor_of_a_job_is_advised_the_retries_that_it_lacks(start):
+    process = start(RARE_ACTOR.replace("(num_cpus=1)", "(num_cpus=1, max_restarts=-1)"), "actor killed")
+    output = process.communicate(timeout=600)[0]
+    assert (process.returncode, "Hit: actor Single." in output) == (1, True), output
+    assert ("give them max_task_retries" in output, "max_restarts" in output) == (True, False), output
+
+
 def test_a_sound_service_passes_without_any_option(start):
     process = start(SOUND_SERVICE, "")
     output = process.communicate(timeout=900)[0]

@@ -13,9 +13,11 @@ from SageLibrary.application.advice import (
     LOST_TASK_ADVICE,
     LOST_TRIAL_ADVICE,
     UNRETRIED_EXCEPTION_ADVICE,
+    LostActorAdvice,
     describe_lost_actors,
 )
 from SageLibrary.application.components import format_short_list, strip_locals_prefix
+from SageLibrary.application.fates import ActorOutcome, Fates
 
 GCS_UNREADABLE_MESSAGE = "Ray's record of failed tasks and actors could not be read"
 _LOST_TRIALS_PATTERN = re.compile(r"Trials did not complete\W+\[(.*)\]")
@@ -43,6 +45,7 @@ class OutcomeCounts:
     tasks_that_raised: Counter[str] = field(default_factory=Counter)
     """The failed tasks that ended with an exception, rather than with the death of their process or node."""
     unfinished_tasks: Counter[str] = field(default_factory=Counter)
+    fates: Fates = field(default_factory=Fates)
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
@@ -70,6 +73,7 @@ class OutcomeCounts:
             interrupted_tasks=count_by_name("interrupted"),
             tasks_that_raised=count_by_name("raised"),
             unfinished_tasks=count_by_name("unfinished"),
+            fates=Fates.from_events(gcs_events),
         )
 
     def find_interrupted_tasks(self, baseline: OutcomeCounts) -> set[str]:
@@ -135,6 +139,12 @@ class OutcomeCounts:
         busy_actors = {name.rpartition(".")[0] for name in self.failed_tasks + self.unfinished_tasks}
         return set(self.dead_actors - baseline.dead_actors) - busy_actors
 
+    def advise_on_dead_actors(self, baseline: OutcomeCounts) -> list[str]:
+        """Return advice on the actors that the job has outlived, and that nothing has replaced."""
+        names = self.dead_actors - baseline.dead_actors
+        actors = (actor for actor in self.fates.actors if actor.outcome is ActorOutcome.DEAD)
+        return [actor.advise() for actor in actors if actor.name in names and not actor.was_replaced]
+
     def describe_losses(self, baseline: OutcomeCounts) -> str:
         """Return notes about lost work and about dead or restarted actors, to append to a success message."""
         names_by_label = {
@@ -169,7 +179,8 @@ class OutcomeCounts:
     def _get_advice_for_lost_calls(self, name: str) -> str:
         if (class_name := name.rpartition(".")[0]) in {*self.dead_actors, *self.restarted_actors}:
             was_restarted = class_name in self.restarted_actors
-            return describe_lost_actors([class_name]) + ", and wait for its calls before the job ends" * was_restarted
+            reminder = ", and wait for its calls before the job ends" * was_restarted
+            return LostActorAdvice(describe_lost_actors([class_name]) + reminder)
         # When a task or actor dies, the tasks that depend on it fail with an exception.
         return UNRETRIED_EXCEPTION_ADVICE if self.failed_tasks == self.tasks_that_raised else LOST_TASK_ADVICE
 

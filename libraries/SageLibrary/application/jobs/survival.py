@@ -45,7 +45,7 @@ from SageLibrary.application.jobs.verdict import JobRun, JobRunChecker
 from SageLibrary.application.shortage import describe_persistent_resource_shortage, describe_resource_shortage
 from SageLibrary.application.spec.job import Job
 from SageLibrary.application.staging import list_cluster_nodes
-from SageLibrary.arguments.faults import NO_FAULT, POWER_LOSS_FAULTS
+from SageLibrary.arguments.faults import ACTOR_FAULTS, NO_FAULT, POWER_LOSS_FAULTS
 from SageLibrary.arguments.moment import NO_DELAY
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import ACTOR as NODE_OF_ACTOR
@@ -57,7 +57,7 @@ from SageLibrary.steps.dependencies import (
     make_no_dependency_traffic_error,
     make_traffic_detector,
 )
-from SageLibrary.steps.faults import inject_and_heal, skip_if_any_fault_unsupported
+from SageLibrary.steps.faults import has_actor_to_hit, inject_and_heal, skip_if_any_fault_unsupported
 from SageLibrary.steps.health import await_all_reported_running, await_healthy
 from SageLibrary.steps.moments import TriggerWaiter
 from SageLibrary.stress.search_space import STORAGE_FAULTS, SearchSpace
@@ -79,7 +79,7 @@ FLAKY_JOB_ADVICE = (
     "the job has to be repeatable: look for random failures, and for files that an earlier run left on the nodes"
 )
 BUSIEST_WORKER = Target("the busiest worker")
-TASK_KILLING_FAULTS = ("power cut", "lost for good", "raylet killed", "worker process killed")
+TASK_KILLING_FAULTS = ("power cut", "lost for good", "raylet killed", "worker process killed", "actor killed")
 
 
 @dataclass
@@ -94,6 +94,7 @@ class _FaultInjection:
     delay_seconds: float
     awaits_checkpoint: bool = False
     was_delayed: bool = False
+    was_target_found: bool = False
     faults: list[recording.Fault] = field(default_factory=list)
     during_fault_check_error: str = ""
     repetitions: list[list[recording.Fault]] = field(default_factory=list)
@@ -127,6 +128,11 @@ def _find_components_after_first_checkpoint(run: JobRun) -> set[Component]:
         return set()
     saved_at = min(report.at for attempt in run.training.attempts for report in attempt if report.has_checkpoint)
     return run.placement_history.find_components_on_nodes_during(run.activity.busy_nodes, saved_at, math.inf)
+
+
+def _make_no_actor_error(row: ScenarioRow) -> InconclusiveError:
+    problem = f"'{row.faults}' found nothing to kill in {row.actor or 'any actor of the job'}"
+    return InconclusiveError(append_advice(problem, "target an actor that has such a process for some seconds"))
 
 
 class SubmittedJob:
@@ -181,6 +187,7 @@ class SubmittedJob:
         """
         self._context.rows.begin(row.faults, row.target)
         skip_if_any_fault_unsupported(self._context, row.faults)
+        row = row.aim_at_actor()
         if row.faults.always_kills_head(Target(row.target)):
             problem = f"'{row.faults}' on the head would end the job's driver, which runs there"
             raise InconclusiveError(append_advice(problem, "target a worker; work.jobs resubmits a job after its head"))
@@ -206,16 +213,23 @@ class SubmittedJob:
                     f"use a supported release of Ray, or the target '{BUSIEST_WORKER}'",
                 )
             )
-        runs = []
+        runs, needs_actor = [], not ACTOR_FAULTS.isdisjoint(row.faults.names)
+        self._coverage.can_hit = lambda component: not needs_actor or component.is_actor(row.actor)
         with self._coverage.track_scenario(self._context.rows.set_coverage):
             while component := self._coverage.take_next_target():
-                runs += self._run_with_fault_on_component(row, checker, component)
+                runs += self._run_with_fault_on_component(row.aim_at_actor(component.name), checker, component)
+            if not runs and needs_actor:
+                raise _make_no_actor_error(row)
             if not runs and not self._coverage.remaining_targets:  # every component is too short-lived to target
                 runs.append(self._run_with_fault_on_target(replace(row, target=BUSIEST_WORKER), checker))
                 if not self._coverage.hit_components:
                     problem = f"'{row.faults}' hit none of the job's tasks or actors"
                     raise InconclusiveError(append_advice(problem, "let it run longer"))
-        hints = list(notice_advice)
+        baseline_counts = self._baseline_run.outcome_counts
+        hints = [
+            *notice_advice,
+            *(hint for run in runs for hint in run.outcome_counts.advise_on_dead_actors(baseline_counts)),
+        ]
         if {"power cut", "lost for good"}.intersection(
             row.faults.names
         ) and self._grpc_keepalive_ms != RAY_DEFAULT_KEEPALIVE_MS:
@@ -229,7 +243,8 @@ class SubmittedJob:
     def _summarize(self, checker: JobRunChecker, run: JobRun, coverage: str = "", *advice: str) -> str:
         """Record the summary of a row that passed, and return its message."""
         summary = checker.summarize_run(run)
-        advice = (*checker.find_resumption(run).advice, *advice)
+        actor_advice = run.outcome_counts.advise_on_dead_actors(self._baseline_run.outcome_counts)
+        advice = tuple(dict.fromkeys([*checker.find_resumption(run).advice, *actor_advice, *advice]))
         self._context.rows.summarize(summary, *advice)
         return append_advice(summary + format_promise_lines(checker.evaluate_run(run)) + coverage, *advice)
 
@@ -286,7 +301,7 @@ class SubmittedJob:
             raise InconclusiveError(
                 append_advice(
                     f"actor {format_short_list(silently_killed_actors)} died, and no result was compared",
-                    describe_lost_actors(silently_killed_actors),
+                    *run.outcome_counts.fates.refine([describe_lost_actors(silently_killed_actors)]),
                 )
             )
         return run
@@ -304,7 +319,7 @@ class SubmittedJob:
             worker = find_worker_with_most_instances(
                 job.query_placement(component.kind), component, coverage.remaining_targets
             )
-            return Target(worker) if worker else None
+            return Target(worker) if worker and self._has_actor_to_hit(row, Target(worker)) else None
 
         injection = _FaultInjection(
             find_target,
@@ -315,6 +330,8 @@ class SubmittedJob:
         run = self._run_job_and_check_outcome(row, checker, injection)
         seconds_by_component = run.placement_history.seconds_on_workers(run.end_time)
         if not injection.faults:
+            if FaultKind.CHILD_PROCESSES_KILLED in row.faults.names and not injection.was_target_found:
+                coverage.exclude(component)  # it had no child process during a whole run
             coverage.record_early_job_finish(component, seconds_by_component)
             return []
         coverage.record_components_moved_to_workers(seconds_by_component, self.baseline_result.seconds)
@@ -336,7 +353,10 @@ class SubmittedJob:
         period = start_time, time.monotonic()
         previously_hit_components = set(self._coverage.hit_components)
         for fault in injection.faults:
-            if not _took_effect_too_late(fault, run):
+            if fault.kind in ACTOR_FAULTS:
+                components = _find_components_at_injection(fault, run)
+                self._coverage.hit_components |= {one for one in components if one.is_actor(row.actor)}
+            elif not _took_effect_too_late(fault, run):
                 missed_tasks = self._find_tasks_missed_by_fault(fault, run)
                 self._coverage.hit_components |= _find_components_at_injection(fault, run) - missed_tasks
                 # A task can also start between the injection and the death of its worker.
@@ -364,9 +384,11 @@ class SubmittedJob:
             self._runner.staged_application.check_shared_directory_was_used(row.faults)
         unnoticed = {Component(ACTOR_KIND, name) for name in self._find_unnoticed_deaths(injection, run)}
         if checker.has_result_check:
-            # An actor that pulls its work in a thread looks idle. The last attempt kills it as soon as it exists.
+            unnoticed -= {Component(ACTOR_KIND, actor.name) for actor in run.outcome_counts.fates.dead_busy_actors}
+            # An actor that pulls its work from outside Ray looks idle. The last attempt kills it as soon as it exists.
             last_attempt = len(FAULT_DELAY_FRACTION_BY_ATTEMPT)
             unnoticed = {actor for actor in unnoticed if self._coverage.attempt_counts[actor] < last_attempt}
+        self._coverage.unnoticed_deaths |= unnoticed
         self._coverage.hit_components -= unnoticed - previously_hit_components
         if injection.faults and row.times > 1:
             self._check_repetitions(row, injection, run)
@@ -494,6 +516,7 @@ class SubmittedJob:
 
         def find_ready_target() -> Target | None:
             target = injection.find_target(job)
+            injection.was_target_found |= bool(target)
             return target if target and is_ready(target) else None
 
         target = poll(
@@ -518,8 +541,17 @@ class SubmittedJob:
         return (
             target
             if has_dependency_traffic()
+            and self._has_actor_to_hit(row, target)
             and all(any(map(job.read_process_titles, part)) for part in affected_nodes_per_fault)
             else None
+        )
+
+    def _has_actor_to_hit(self, row: ScenarioRow, target: Target) -> bool:
+        return all(
+            has_actor_to_hit(self._context, row.faults, node, row.actor)
+            for name, part in row.faults.pair_with_targets(target)
+            if name in ACTOR_FAULTS
+            for node in part.nodes(self._context.lab.nodes)
         )
 
     def _find_affected_nodes(self, targets: Sequence[str]) -> Sequence[str]:
@@ -549,6 +581,8 @@ class SubmittedJob:
     def _check_targets_were_busy(self, row: ScenarioRow, injection: _FaultInjection, run: JobRun) -> None:
         if not injection.faults and (dependency_servers := get_targeted_dependencies(self._context, row.target)):
             raise make_no_dependency_traffic_error(dependency_servers[0])
+        if not injection.faults and row.faults.hits_one_actor and not injection.was_target_found:
+            raise _make_no_actor_error(row)
         if not injection.faults:
             work = "a checkpoint and work" if injection.awaits_checkpoint and not row.is_moment_chosen else "work"
             raise InconclusiveError(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from sage_results.recording.advice import AdvisedMessage, append_advice, join_messages, prefix_message
 from sage_results.recording.row_result import SECONDS, Figure, PromiseState
@@ -116,10 +116,18 @@ class JobRunChecker:
         Raises AssertionError if the faults broke a promise, or InconclusiveError if one was not shown. Before that,
         ``report`` gets the result of each promise.
         """
-        results = self.evaluate_run(run, timeout, conditions)
+        results = [
+            replace(result, advice=self._refine_advice(run, result.advice))
+            for result in self.evaluate_run(run, timeout, conditions)
+        ]
         results += [PromiseResult(PASS_CHECKS_PHRASE, PromiseState.BROKEN, check_problem)] * bool(check_problem)
         report(results)
         raise_unless_held(results, *self.find_resumption(run).advice)
+
+    def _refine_advice(self, run: JobRun, advice: Sequence[str]) -> tuple[str, ...]:
+        counts, result = run.outcome_counts, run.program_result
+        refined = counts.fates.refine(advice, result.output + result.errors) if advice else ()
+        return (*refined, *counts.advise_on_dead_actors(self.baseline.outcome_counts))
 
     def list_figures(self, run: JobRun) -> list[Figure]:
         """Return the duration and the counts of a run, beside those without faults."""

@@ -151,3 +151,14 @@ def test_a_shortage_names_the_option(events, option):
 )
 def test_a_queue_is_no_shortage(events):
     assert describe_persistent_resource_shortage(events) == ""
+
+
+def test_a_fault_on_one_actor_needs_to_hit_only_what_it_applies_to():
+    engine, store, step = Component("actor", "Engine"), Component("actor", "Store"), Component("task", "step")
+    coverage = FaultCoverage()
+    coverage.record_components(Counter([engine, store, step]), dict.fromkeys([engine, store, step], 5.0))
+    coverage.can_hit = Component.is_actor
+    coverage.exclude(store)
+    assert (coverage.remaining_targets, coverage.list_hit_and_missed()) == ([engine], ([], ["actor Engine"]))
+    with pytest.raises(InconclusiveError, match="actor Engine died for good"), coverage.track_scenario():
+        coverage.unnoticed_deaths.add(engine)

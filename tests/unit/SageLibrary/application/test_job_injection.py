@@ -108,5 +108,5 @@ def test_an_actor_that_pulls_its_work_is_hit(check, arguments, runs):
 
 
 def test_the_death_of_an_idle_actor_proves_nothing_without_a_result(check):
-    with pytest.raises(InconclusiveError, match="never hit actor Puller"):
+    with pytest.raises(InconclusiveError, match="actor Puller died for good"):
         check(tally=DEAD)

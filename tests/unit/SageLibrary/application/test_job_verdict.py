@@ -8,6 +8,7 @@ import pytest
 
 from sage_results.recording.events import Event
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
+from SageLibrary.application.fates import ActorFate, ActorOutcome, Fates
 from SageLibrary.application.jobs.losses import OutcomeCounts
 from SageLibrary.application.jobs.result_files import ResultContent
 from SageLibrary.application.jobs.verdict import JobRun, JobRunChecker
@@ -145,3 +146,17 @@ def test_duplicated_rows_get_advice(rows, is_advised):
 
 def test_no_promise_is_held_on_a_count_of_zero():
     assert JobRunChecker(Job("job", ApplicationSources(Path(), (), {})), [], run(), run).evaluate_run(run()) == []
+
+
+def test_a_lost_call_of_a_restarted_actor_needs_only_retries():
+    faulted = run(failed={"A.f": 1}, restarted={"A": 1})
+    counts = replace(faulted.outcome_counts, fates=Fates([ActorFate("A", ActorOutcome.RESTARTED, -1, retries=0)]))
+    _, message = verdict(run(finished={"A.f": 1}), replace(faulted, outcome_counts=counts))
+    assert ("give them max_task_retries" in message, "max_restarts" in message) == (True, False)
+
+
+@pytest.mark.parametrize("was_replaced", [False, True])
+def test_a_pool_gets_advice_only_if_it_has_shrunk(was_replaced):
+    fates = Fates([ActorFate("Worker", ActorOutcome.DEAD, pulls_work=True, was_replaced=was_replaced)])
+    hints = replace(run(dead={"Worker": 1}).outcome_counts, fates=fates).advise_on_dead_actors(run().outcome_counts)
+    assert ("the busy actor Worker died for good: give it max_restarts" in str(hints)) != was_replaced

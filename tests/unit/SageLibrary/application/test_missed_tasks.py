@@ -42,7 +42,7 @@ def count_runs(request, monkeypatch):
             if timeout_seconds:
                 on_started(None)
             return JobRun(
-                SimpleNamespace(status=0, seconds=10.0),
+                SimpleNamespace(status=0, seconds=10.0, output="", errors=""),
                 NodeActivity({"worker-1": [(started, 104.0)]}),
                 PlacementHistory(
                     [(started, {Component(component_kind, task_name): Counter(["worker-1"])}), (104.0, {})]
