@@ -6,7 +6,7 @@ import math
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Sequence
 from itertools import pairwise
-from statistics import median
+from statistics import fmean, median
 
 from sage_results.recording.advice import append_advice
 from SageLibrary.waiting import scale_seconds
@@ -28,6 +28,7 @@ MIN_TREND_SCORE = 2.75
 """The Mann-Kendall score of a real trend. Six rising latencies reach it, and 0.3 % of random series."""
 LONG_ANSWER_SECONDS = 2.0
 LONG_BASELINE_REQUESTS, MAX_BASELINE_SECONDS = 24, 60.0
+MAX_TRAFFIC_SECONDS = 300.0
 
 
 def choose_baseline_seconds(sample: History, rate: float) -> float:
@@ -40,6 +41,26 @@ def choose_baseline_seconds(sample: History, rate: float) -> float:
         return 0.0
     seconds = max(2 * max(latencies), scale_seconds(LONG_BASELINE_REQUESTS / rate))
     return min(seconds, scale_seconds(MAX_BASELINE_SECONDS))
+
+
+def needs_more_traffic(traffic: History, baseline: History, promises: Sequence[Promise], rate: float) -> bool:
+    """Return whether ``answer at least`` is missed only because the row is short compared with its answers.
+
+    A fault cuts the open answers, which are seconds of traffic if they are long. A row may go on until one full set of
+    open answers fits into the allowed share of failures, so that short and long answers are judged alike.
+    """
+    mean_seconds = fmean(request.ended_at - request.sent_at for request in baseline.requests)
+    if mean_seconds <= scale_seconds(LONG_ANSWER_SECONDS):
+        return False
+    for promise in promises:
+        if promise.max_latency is None and 0 < (allowed_share := 1 - promise.percent / 100) < 1:
+            requests = [request for request in traffic.requests if promise.request_name in {"", request.recipient}]
+            failed_count = sum(request.outcome is RequestOutcome.FAILED for request in requests)
+            if failed_count and len(requests) <= (needed_count := failed_count / allowed_share):
+                needed_seconds = scale_seconds(len(traffic.requests) / rate) * needed_count / len(requests)
+                if needed_seconds <= min(mean_seconds / allowed_share, scale_seconds(MAX_TRAFFIC_SECONDS)):
+                    return True
+    return False
 
 
 def describe_overload(history: History, rate: float) -> str:

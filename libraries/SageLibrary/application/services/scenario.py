@@ -109,12 +109,18 @@ class ServiceScenario:
             f"{KEYWORD_PROGRESS_PREFIX}sending requests"
             + f", with the fault on {self._row.target}" * bool(self.targets)
         )
+
+        def await_recovery() -> None:
+            self._await_recovery()
+            if baseline:
+                self._traffic.await_enough_requests(baseline, self._promises)
+
         try:
             return self.runner.run_under_faults(
                 self._start_traffic,
                 self._promises,
                 lambda: self._inject_faults(baseline),
-                self._await_recovery,
+                await_recovery,
                 self._check_afterwards,
             )
         finally:

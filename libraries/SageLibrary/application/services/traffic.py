@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from functools import partial
 from itertools import count
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_results.recording.events import Event
-from SageLibrary.application.services.capacity import MAX_FAILED_REQUEST_FRACTION
+from SageLibrary.application.services.capacity import (
+    MAX_FAILED_REQUEST_FRACTION,
+    MAX_TRAFFIC_SECONDS,
+    needs_more_traffic,
+)
 from SageLibrary.application.services.probe import MAX_ANSWER_SECONDS, Endpoint, Probe
 from SageLibrary.application.services.read_back import SentWrite, WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
@@ -18,6 +24,8 @@ from SageLibrary.application.services.request_template import RequestTemplate
 from SageLibrary.arguments.vocabulary import normalise_name
 from SageLibrary.redaction import redact
 from SageLibrary.waiting import scale_seconds
+from SageLibrary.work.history import History, build_history
+from SageLibrary.work.promise import Promise
 from SageLibrary.work.recovery import RECOVERED_TRAFFIC_SECONDS
 
 SERVE_ERROR_STATUSES = {408, 500, 503}
@@ -66,6 +74,14 @@ class TrafficGenerator:
         required_count = max(1, round(RECOVERED_TRAFFIC_SECONDS * self._request_mix.rate))
         outcomes = [is_answered for sent_at, is_answered in self._outcomes if sent_at >= start_time][-required_count:]
         return outcomes.count(True) >= (1 - MAX_FAILED_REQUEST_FRACTION) * required_count
+
+    def await_enough_requests(self, baseline: History, promises: Sequence[Promise]) -> None:
+        """Wait while the row is too short to judge the share of failures among long answers."""
+        wait_while(
+            lambda: needs_more_traffic(build_history(self._events.copy()), baseline, promises, self._request_mix.rate),
+            Deadline(scale_seconds(MAX_TRAFFIC_SECONDS)),
+            interval_seconds=scale_seconds(1),
+        )
 
     def _send_until_stopped(self) -> None:
         start_time, request_interval_seconds = time.monotonic(), scale_seconds(1 / self._request_mix.rate)

@@ -5,7 +5,12 @@ import random
 import pytest
 
 from sage_results.recording.events import Event
-from SageLibrary.application.services.capacity import choose_baseline_seconds, describe_congestion, describe_overload
+from SageLibrary.application.services.capacity import (
+    choose_baseline_seconds,
+    describe_congestion,
+    describe_overload,
+    needs_more_traffic,
+)
 from SageLibrary.application.services.summary import list_service_figures
 from SageLibrary.application.services.survival import MIN_BASELINE_REQUESTS, MIN_BASELINE_SECONDS
 from SageLibrary.chinese.readers import parse_promise
@@ -108,6 +113,27 @@ def test_long_answers_are_no_congestion_that_excuses_a_stall(is_streamed):
 def test_promises_limit_the_waits_within_a_stream(promise, behave, is_streamed, state):
     results = Service(0, 1, is_streamed).judge(behave, promise).results
     assert [result.state for result in results if result.promise == promise] == [state]
+
+
+def loses_a_replica(at, length):
+    return 0, 0, FAULT_TIME if at < FAULT_TIME < at + length and at % 1 else None
+
+
+@pytest.mark.parametrize(
+    ("behave", "seconds", "promise", "goes_on"),
+    [
+        (loses_a_replica, 40, "answer at least 95 %", True),
+        (loses_a_replica, 180, "answer at least 95 %", False),
+        (loses_a_replica, 40, "answer at least 100 %", False),
+        (loses_a_replica, 40, "p95 at most 20 s", False),
+        (refuses, 40, "answer at least 95 %", False),
+        (healthy, 40, "answer at least 95 %", False),
+    ],
+)
+def test_a_row_goes_on_after_cut_answers_but_not_after_an_outage(behave, seconds, promise, goes_on):
+    service = Service(0, 2, True)
+    traffic, baseline = service.record(seconds, behave), service.measure_baseline()
+    assert needs_more_traffic(traffic, baseline, [Promise.parse(promise)], 2) == goes_on
 
 
 def test_a_row_shows_the_waits_within_its_streams():
