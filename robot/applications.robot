@@ -51,6 +51,7 @@ Token Streams Recover From A Lost Engine
     Given Serve The Chat    chat:app
     Then Service Should Survive    worker process killed    a node with a replica    0 s
     ...    first token within 30 s    token gap at most 10 s
+    And Service Should Survive    actor killed    a node with a replica    0 s    lose nothing    actor=Engine
 
 Ray Data Yields Each Row Exactly Once
     [Tags]    batch

@@ -30,6 +30,7 @@ EXPECTED_UNUSED_TERMS = {
     "corrupting": "needs sch_netem, which container hosts often lack; tests/integration covers it",
     "duplicating": "as corrupting",
     "reordering": "as corrupting",
+    "child processes killed": "no example starts a child process; test_try_on_nodes.py has a service that does",
     "command too slow": "used by Slow Command Should Time Out itself",
     "broken": "used by Command Should Not Rerun After A Disconnect itself",
 }

@@ -12,8 +12,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Self
 
-from sage_results.recording.findings import PromiseState
-from sage_results.recording.row_result import SECONDS, Figure
+from sage_results.recording.row_result import SECONDS, Figure, PromiseState
 from SageLibrary.application.jobs.training import (
     Attempt,
     Report,

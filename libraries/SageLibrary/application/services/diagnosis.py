@@ -63,7 +63,7 @@ class Diagnosis:
         return self._add_availability_advice(hints) if self._was_unavailable else hints
 
     def _add_availability_advice(self, hints: list[str]) -> list[str]:
-        if self.replaced_deployments or self.row.faults != FaultKind.ACTOR_KILLED:
+        if self.replaced_deployments or set(self.row.faults.names) != {FaultKind.ACTOR_KILLED}:
             hints = [*self.status.suggest_settings(self.hit_replicas), *hints]
         if FaultKind.CHILD_PROCESSES_KILLED in self.row.faults.names:
             return [*hints, self._advise_on_replaced_children()]

@@ -145,5 +145,5 @@ class TrafficGenerator:
         )
         record("answered", answer=describe_answer(probe.expected_text), **upgrade_details)
 
-    def _record_event(self, event: str, **details: object) -> None:
+    def _record_event(self, event: str, /, **details: object) -> None:
         self._events.append(Event(time.monotonic(), event, "", {"work": self._request_mix.name, **details}))
