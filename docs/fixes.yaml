@@ -9,6 +9,7 @@ fix:
   WrongResultError: Follow the advice in the message, and compare the files of both runs in results/jobs.
   NoSuchNodeError: Correct the target, or start the application and declare its workers first.
   InputLostError: Change the login script so that it reads standard input only in interactive shells.
+  "timed out": The service sent nothing more of its answer for 45 s. Look for a hung replica or engine in its output.
   # Packages
   "could not …: …": Correct the versions or requirements that the message names. Without a package index, put the packages into `deploy.wheels`.
   # The command line

@@ -12,8 +12,9 @@ from pathlib import Path
 
 from sage_cli import DISTRIBUTION
 from SageLibrary.application.spec.job import Job
+from SageLibrary.application.spec.kuberay.documents import RAY_JOB
 from SageLibrary.application.spec.kuberay.job_code import find_script
-from SageLibrary.application.spec.kuberay.manifest import RAY_JOB, read_manifest
+from SageLibrary.application.spec.kuberay.manifest import read_manifest
 from SageLibrary.application.spec.script import Script
 from SageLibrary.application.spec.service import Service, is_config_or_import_path, resolve_module_path
 from SageLibrary.application.spec.sources import CONFIG_SUFFIXES, locate_working_directory, resolve_requirements

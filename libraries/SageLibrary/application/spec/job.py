@@ -13,7 +13,8 @@ from SageLibrary.application.advice import RunConditions, get_error_advice, get_
 from SageLibrary.application.job_output import find_last_error, get_last_line
 from SageLibrary.application.matching import contains_text, explain_partial_number_match
 from SageLibrary.application.spec.kuberay import job_code
-from SageLibrary.application.spec.kuberay.manifest import RAY_JOB, Manifest, read_manifest
+from SageLibrary.application.spec.kuberay.documents import RAY_JOB
+from SageLibrary.application.spec.kuberay.manifest import Manifest, read_manifest
 from SageLibrary.application.spec.mounts import parse_mounts
 from SageLibrary.application.spec.script import Script
 from SageLibrary.application.spec.sources import (

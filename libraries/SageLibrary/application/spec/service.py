@@ -13,7 +13,8 @@ from sage_cli.data import find_project_root
 from sage_cli.yaml_reader import YamlReader
 from sage_cluster.config.ray_yaml import RayYamlConstructor
 from SageLibrary.application.spec.job import Job
-from SageLibrary.application.spec.kuberay.manifest import RAY_JOB, Manifest, read_manifest
+from SageLibrary.application.spec.kuberay.documents import RAY_JOB
+from SageLibrary.application.spec.kuberay.manifest import Manifest, read_manifest
 from SageLibrary.application.spec.mounts import parse_mounts
 from SageLibrary.application.spec.script import Script
 from SageLibrary.application.spec.sources import (

@@ -26,8 +26,6 @@ from SageLibrary.application.spec.kuberay.variables import RAY_SERVICE_TIMEOUTS
 from SageLibrary.application.spec.mounts import Mount
 from SageLibrary.application.spec.secrets import names_secret
 
-__all__ = ["RAY_JOB", "RAY_SERVICE", "Manifest", "read_manifest"]
-
 _RAY_IMAGE_PATTERN = re.compile(r"(?:^|/)(?P<maker>rayproject/|anyscale/)?ray(?:-ml|-llm)?:(?P<tag>2\.\d+\.\d+)")
 _SPEC_KEYS = {"entrypoint", "runtimeEnvYAML", "serveConfigV2"}
 _CLUSTER_KEYS = {"rayVersion", "headGroupSpec", "workerGroupSpecs", "gcsFaultToleranceOptions"}
