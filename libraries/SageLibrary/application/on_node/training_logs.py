@@ -34,7 +34,8 @@ def parse_train_line(path: Path, line: str) -> Record | None:
     if match := _REPORT_PATTERN.match(entry["message"]):
         metrics = {name: float(value) for name, value in _METRIC_PATTERN.findall(match[3])}
         return {**source, "index": int(match[1]), "has_checkpoint": match[2] != "None", "metrics": metrics}
-    return source if _CHECKPOINT_PATTERN.match(entry["message"]) else None
+    # Reports are only in the application's log. Checkpoints are in the system's log too, whatever the log level.
+    return source if "-sys-" in path.name and _CHECKPOINT_PATTERN.match(entry["message"]) else None
 
 
 def parse_tune_line(path: Path, line: str) -> Record:
@@ -88,7 +89,7 @@ class TrainingLogs:
 
     def _list_files(self, pids: Collection[str]) -> Iterator[tuple[Path, Callable[[Path, str], Record | None]]]:
         with suppress(OSError):
-            for path in self._session.glob("logs/train/ray-train-sys-worker-*.log"):
+            for path in self._session.glob("logs/train/ray-train-*-worker-*.log"):
                 yield path, parse_train_line
             for path in self._session.glob("artifacts/*/*/driver_artifacts/*/result.json"):
                 yield path, parse_tune_line

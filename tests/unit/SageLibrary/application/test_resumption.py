@@ -39,7 +39,8 @@ def write_report(session, library, pid, index, epoch, metrics, saves):
         for rank in (0, 1):
             for message in [CREATED.format(epoch)] * saves + [report] * (library == "train"):
                 entry = {"message": message, "run_name": "run", "world_rank": rank, "process": pid}
-                append(session / f"logs/train/ray-train-sys-worker-{pid}{rank}.log", json.dumps(entry))
+                for log in ("app",) if message == report else ("app", "sys"):
+                    append(session / f"logs/train/ray-train-{log}-worker-{pid}{rank}.log", json.dumps(entry))
         return
     result = {"trial_id": "a_00000", "node_ip": "n", "pid": pid, "iterations_since_restore": index, **metrics}
     if library == "class":
