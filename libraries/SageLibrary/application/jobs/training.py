@@ -100,6 +100,9 @@ class TrainingHistory:
 
 def _make_reports(records: Sequence[Mapping[str, Any]]) -> list[Report]:
     reports = [Report(**record) for record in records if "index" in record]
+    if reports and not reports[0].trial:  # Train V2 continues its count after a restart, whatever the job loads
+        first_indexes = {report.process: report.index for report in reversed(reports)}
+        reports = [replace(report, index=report.index - first_indexes[report.process] + 1) for report in reports]
     if not reports:  # early releases of Train V2 log only checkpoints
         counts: dict[str, int] = defaultdict(int)
         for record in records:

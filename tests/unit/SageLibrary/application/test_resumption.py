@@ -35,7 +35,8 @@ def append(path, line):
 def write_report(session, library, pid, index, epoch, metrics, saves):
     if library.startswith("train"):
         checkpoint = "Checkpoint(filesystem=local, path=/s/run/c)" if saves else None
-        report = f"Reporting training result {index}: TrainingReport(checkpoint={checkpoint}, metrics={metrics})"
+        number = 6 * pid + index  # Ray continues its count after a restart
+        report = f"Reporting training result {number}: TrainingReport(checkpoint={checkpoint}, metrics={metrics})"
         for rank in (0, 1):
             for message in [CREATED.format(epoch)] * saves + [report] * (library == "train"):
                 entry = {"message": message, "run_name": "run", "world_rank": rank, "process": pid}
