@@ -11,7 +11,13 @@ from typing import Self
 from sage_test.trial.cluster import ClusterOptions, TrialCluster, plan_cluster
 from sage_test.trial.discovery import Application, discover_application
 from sage_test.trial.release import choose_release
-from sage_test.trial.rows import DEFAULT_SERVICE_GUARANTEES, FaultTestRow, add_timing, make_fault_rows
+from sage_test.trial.rows import (
+    DEFAULT_SERVICE_GUARANTEES,
+    FaultTestRow,
+    add_service_notice,
+    add_timing,
+    make_fault_rows,
+)
 from sage_test.trial.search import RandomFaultSearch
 from sage_test.trial.suite import render_trial_suite
 from SageLibrary.application.services.request_mix import RequestMix
@@ -120,6 +126,8 @@ class Trial:
             is_service=is_service,
             mount=", ".join(options.mounts),
         )
+        if application.is_service:
+            rows = add_service_notice(rows)
         if (
             inapplicable := ["results"] * bool(options.application.results) + ["times"] * bool(faults.times)
             if application.is_service

@@ -23,6 +23,12 @@ OPTIONAL_FAULTS = ("lost for good", "head lost")
 DEFAULT_FAULT_DURATION = "8 s"
 """Well above the default stall limit, so that chance does not judge a service that waits for the fault to end."""
 DEPENDENCY_FAULT_DURATION = "5 s"
+SERVICE_NOTICE_SECONDS = "30"
+"""The notice of a service's eviction, as from Kubernetes or a spot VM.
+
+Serve stops a replica 20 s before the deadline at the latest. After a shorter notice, a single replica is therefore away
+for as long as its successor takes to start, and the host's speed would decide the verdict.
+"""
 
 
 @dataclass(frozen=True)
@@ -71,6 +77,16 @@ def add_timing(rows: Sequence[FaultTestRow], when: str, times: str) -> list[Faul
     if cells and all(row.fault == NO_FAULT for row in rows):
         raise ValueError(f"--{'when' if when else 'times'} does not apply to '{NO_FAULT}'; add a fault with --fault")
     return [row if row.fault == NO_FAULT else replace(row, option_cells=row.option_cells + cells) for row in rows]
+
+
+def add_service_notice(rows: Sequence[FaultTestRow]) -> list[FaultTestRow]:
+    """Give a service's evictions their default notice, unless they have one."""
+    return [
+        replace(row, notice=row.notice or SERVICE_NOTICE_SECONDS)
+        if FaultKind.EVICTED in Faults(row.fault).names
+        else row
+        for row in rows
+    ]
 
 
 def make_fault_rows(

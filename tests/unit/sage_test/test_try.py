@@ -82,6 +82,15 @@ def test_no_default_fault_outranks_rays_workers_or_ends_near_the_stall_limit(tri
     assert (rows["frozen"][0], rows["frozen"][-1]) == ("8 s", "stall at most 5 s")
 
 
+@pytest.mark.parametrize(
+    ("words", "cells"), [("serve.yaml", ["notice=30"]), ("serve.yaml --notice 5", ["notice=5.0"]), ("job.py", [])]
+)
+def test_a_services_default_notice_lets_serve_move_a_replica_before_it_stops_one(tried, tmp_path, words, cells):
+    assert tried(words).exit_code == 0
+    suite = running.TestSuite.from_file_system(tmp_path / "results/try/try.robot")
+    assert [cell for test in suite.tests for cell in test.body[0].args if cell.startswith("notice=")] == cells
+
+
 SHOP = "orders/serve.yaml --requests requests.csv --dependency 'postgresql init=orders/schema.sql'"
 
 

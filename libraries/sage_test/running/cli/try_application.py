@@ -91,7 +91,10 @@ non_repeatable_option = partial(click.option, multiple=True, callback=_reject_re
 @non_repeatable_option("--when", metavar="MOMENT", help="Moment of each fault: '20 s', or \"log says 'epoch 4'\".")
 @click.option("--times", type=click.IntRange(min=1), help="Job: injections of each fault during one run.  [default: 1]")
 @click.option(
-    "--notice", type=float, metavar="SECONDS", help="Time from an eviction's notice to its power cut.  [default: 10]"
+    "--notice",
+    type=float,
+    metavar="SECONDS",
+    help="Time from an eviction's notice to its power cut.  [default: 10; 30 for a service]",
 )
 @click.option(
     "--dependency",
