@@ -1,7 +1,7 @@
 # What runs on a node: start, stop, and what Ray says there.
 - name: old sessions stay
   file: on_node/start.py
-  find: "    cleanup_notes += remove_sessions(temp_dir, spec[\"log_dir\"], spec[\"keep_logs\"], spec.get(\"log_limits\"))"
+  find: "    cleanup_notes += remove_sessions(temp_dir, spec[\"log_dir\"], spec[\"keep_logs\"], limits, is_repair=is_repair)"
   put: ""
   harm: The disk fills with the sessions of every crash.
   caught_by: lifecycle / Cluster Starts After All Its Processes Were Killed
@@ -201,8 +201,8 @@
   subtle: true
 - name: the log of a session that has ended is shown while another one runs
   file: on_node/logs.py
-  find: "live_log_dirs or list_unarchived_log_dirs(spec[\"temp_dir\"]) or saved_log_dirs"
-  put: "saved_log_dirs or list_unarchived_log_dirs(spec[\"temp_dir\"]) or live_log_dirs"
+  find: "live_log_dirs or list_finished_log_dirs(spec[\"temp_dir\"], spec[\"log_dir\"])"
+  put: "list_finished_log_dirs(spec[\"temp_dir\"], spec[\"log_dir\"]) or live_log_dirs"
   harm: After each restart one reads yesterday's log and wonders.
   caught_by: command-line / Logs Of Earlier Sessions Are Kept
   subtle: true

@@ -44,14 +44,14 @@ cluster:
   keepalive: 10               # seconds between the pings that detect a lost machine; Ray's default is 300
   # auth_token_path: ~/.sage/token   # Ray requires the token in this file; the first start makes it
   version_check: true         # refuse a worker whose Ray or Python version differs from the head's
-  log_max_size: 1 GB          # per node, for the logs of finished Ray sessions
+  log_max_size: 1 GB          # per node: once for the running Ray's logs, once for saved ones
   log_max_days: 30
 
 recovery:
   enabled: true               # "start" runs a supervisor that repairs failed nodes
   keep_workers: false         # true: workers keep running while a failed head restarts (Ray's RocksDB storage: alpha)
   attempts: 5                 # consecutive failed repairs until a node is quarantined
-  # on_event: ./notify.sh     # gets each incident, repair and quarantine as JSON on stdin
+  # on_event: ./notify.sh     # gets each incident, repair and filling disk as JSON on stdin
   # metrics_port: 9265        # Prometheus metrics, on 127.0.0.1
 
 # work:                       # restored by "start" and after every repair of the head

@@ -234,7 +234,7 @@ class ClusterConfig(Section):
     version_check: StrictBool = True
     """Refuse a worker whose Ray or Python version differs from the head's, before anything starts on it."""
     log_max_size: values.OptionalByteSize = None
-    """Maximum total size of old Ray session logs on each node. Unlimited if unset; `config init` writes 1 GB."""
+    """Maximum size of a node's running logs, and of its saved ones. Unlimited if unset; `config init` writes 1 GB."""
     log_max_days: Annotated[PositiveInt | None, Field(description="a positive integer, or null")] = None
     """Number of days to keep the logs of a finished Ray session. Unlimited if unset; `config init` writes 30."""
 
@@ -263,7 +263,7 @@ class RecoveryConfig(Section):
     stable_after: Seconds = 60.0
     """Uptime after which a node's count of repairs is reset."""
     on_event: values.OptionalSingleLineText = None
-    """Shell command that the supervisor runs on each incident, repair and quarantine, with the event on stdin."""
+    """Shell command that the supervisor runs on each alert, such as an incident, with the event on stdin."""
     on_event_timeout: Seconds = 30.0
     """Timeout after which the `on_event` command is killed."""
     metrics_port: values.OptionalPort = None

@@ -34,7 +34,7 @@ from sage_cluster.nodes.spec import RayNode, get_health_check_timeout
 from sage_cluster.on_node import private_input, protocol, ray_view
 from sage_cluster.on_node.authentication import DRY_RUN_PLACEHOLDER, client_environ
 from sage_cluster.on_node.held_start import held_start
-from sage_cluster.on_node.logs import read_log
+from sage_cluster.on_node.logs import read_job_output, read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
 from sage_cluster.on_node.record import CLUSTER_DEFINITION_KEY, exchange
 from sage_cluster.on_node.start import plan_start, start, start_head
@@ -350,9 +350,22 @@ class RayNodes:
         """Simulate a crash by sending SIGKILL to the node's raylet. Return its pid, or None if none was running."""
         return self._call(node, kill_raylet, node.spec, node.spec["answer_timeout"])["pid"]
 
-    def read_log(self, node: RayNode, log_name: str, num_lines: int, filter_text: str = "") -> protocol.LogTailResponse:
-        spec: protocol.LogSpec = {**node.spec, "log": log_name, "lines": num_lines, "containing": filter_text}
+    def read_log(
+        self, node: RayNode, log_name: str, num_lines: int, filter_text: str = "", *, previous: bool = False
+    ) -> protocol.LogTailResponse:
+        spec: protocol.LogSpec = {
+            **node.spec,
+            "log": log_name,
+            "lines": num_lines,
+            "containing": filter_text,
+            "previous": previous,
+        }
         return self._call(node, read_log, spec, node.spec["answer_timeout"])
+
+    def read_job_output(self, node: RayNode, job: str) -> protocol.JobOutputResponse:
+        """Return the end of a job's output from the node's running or saved logs, without asking Ray."""
+        spec: protocol.JobOutputSpec = {**node.spec, "job": job}
+        return self._call(node, read_job_output, spec, node.spec["answer_timeout"])
 
     def follow_log(
         self,
@@ -447,6 +460,7 @@ class RayNodes:
             "token_fallback": node.allows_auth_fallback,
             "fingerprint": compute_settings_fingerprint(node),
             "stage_frame": "",
+            "is_repair": self._request_version_source.is_repairing,
             "version": self._request_version_source.get_start_request_version(node.name),
         }
         # A supervisor runs the health check itself, because it ignores a check that fails on the head or on most nodes.

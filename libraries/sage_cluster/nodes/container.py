@@ -27,7 +27,7 @@ The script is sent as base64, because login shells differ in how they treat quot
 """
 SCRIPT = re.sub(r"(?m)^ *(#.*\n)?", "", files(__package__).joinpath("container.sh").read_text("utf-8"))
 START_FUNCTIONS = frozenset({"start", "start_head", "held_start"})
-FUNCTIONS_WITHOUT_RAY = frozenset({"probe", "probe_repeatedly", "stop", "plan_stop", "read_log"})
+FUNCTIONS_WITHOUT_RAY = frozenset({"probe", "probe_repeatedly", "stop", "plan_stop", "read_log", "read_job_output"})
 """The functions that must work although the image or the GPU driver is broken, if need be on the host."""
 HOST_MODULES = (".record", ".inventory", ".supervisor_home", ".authorized_keys")
 """The modules that need no Ray. The host's Python, if there is one, runs them faster and without the engine."""

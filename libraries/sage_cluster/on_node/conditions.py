@@ -7,8 +7,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.cgroups import count_oom_kills
-from sage_cluster.on_node.log_limits import get_log_size_warnings
+from sage_cluster.on_node.log_usage import get_log_size_warnings
+from sage_cluster.on_node.ports import is_address_missing
 from sage_cluster.on_node.ray_arguments import get_option_value
+from sage_cluster.on_node.run_record import read_run_record
 from sage_cluster.on_node.sessions import create_private_file, is_owned_by_current_user
 
 if TYPE_CHECKING:
@@ -17,12 +19,15 @@ if TYPE_CHECKING:
 
 FILES_MISSING_STATUS = "files missing"
 """The health of a raylet whose sockets or log directory were deleted."""
+ADDRESS_LOST_STATUS = "address lost"
+"""The health of a raylet whose IP address the machine no longer has."""
 SHARED_MEMORY_DIR = "/dev/shm"  # noqa: S108 - where Ray keeps its object store
 OOM_KILL_BASELINE_FILE = "session_latest/sage_cluster_oom_kills"
 """The file that stores the OOM kill count from the time when Ray started. The path is relative to temp_dir."""
 MIN_FREE_DISK_BYTES = 200_000_000
 MIN_FREE_DISK_FRACTION = 0.05
 """Fraction of free disk space below which Ray refuses to spill objects."""
+FILLING_DISK_PERCENT = 90
 
 
 def has_missing_session_files(raylet: Process) -> bool:
@@ -40,6 +45,17 @@ def has_missing_session_files(raylet: Process) -> bool:
     return False
 
 
+def has_lost_address(temp_dir: str, raylet: Process) -> bool:
+    """Return whether the machine had the raylet's IP address when it started, and no longer has it.
+
+    Behind NAT, a machine never has the address that Ray uses.
+    """
+    if not is_address_missing(raylet.address):
+        return False
+    record = read_run_record(temp_dir)
+    return record is not None and record["node_id"] == raylet.node_id and record["has_local_address"]
+
+
 def _is_missing(path: str) -> bool:
     try:
         os.stat(path)
@@ -54,6 +70,22 @@ def get_disk_space(directory: str) -> tuple[int, int]:
     return (
         (disk_stats.f_bavail * disk_stats.f_frsize, disk_stats.f_blocks * disk_stats.f_frsize) if disk_stats else (0, 0)
     )
+
+
+def get_used_percent(directory: str) -> int:
+    """Return how full the disk of ``directory`` is: its share of used space, as `df` counts it, or of used inodes."""
+    if not (disk_stats := _stat_file_system(directory)):
+        return 0
+    used_and_free_counts = (
+        (disk_stats.f_blocks - disk_stats.f_bfree, disk_stats.f_bavail),
+        (disk_stats.f_files - disk_stats.f_ffree, disk_stats.f_favail),
+    )
+    return max(100 * used // (used + free) if used > 0 else 0 for used, free in used_and_free_counts)
+
+
+def is_disk_filling(directory: str) -> bool:
+    """Return whether the disk of ``directory`` is close to the level at which Ray stops spilling objects."""
+    return get_used_percent(directory) >= FILLING_DISK_PERCENT
 
 
 def _stat_file_system(directory: str) -> os.statvfs_result | None:

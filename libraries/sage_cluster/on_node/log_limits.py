@@ -1,104 +1,161 @@
-"""Limits on the size and age of Ray's logs."""
+"""Limits on the size and age of Ray's logs, and the order in which logs are given up."""
 
 from __future__ import annotations
 
 import os
+import re
 import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
+
+    LogFile = tuple[float, int, str]  # modification time, size in bytes, path
 
 SECONDS_PER_DAY = 86400
 MAX_TRUNCATED_LOG_BYTES = 2**20
 TRUNCATION_NOTICE = b"[earlier lines were removed: cluster.log_max_size]\n"
-DEFAULT_WARNING_THRESHOLD_BYTES = 10**9
-LOG_SCAN_TIMEOUT_SECONDS = 0.2
-"""The time limit for measuring a session's logs during a status query. There can be millions of log files."""
+BLOCK_BYTES = 4096
+JOB_OUTPUT_PREFIX = "job-driver-"
+SERVER_LOG_PATTERN = re.compile(
+    r"(raylet|gcs_server|dashboard\w*|runtime_env_agent|log_monitor|monitor|ray_client_server)(\.\d+)?\.(out|err|log)"
+)
 
 
-def get_log_size_warnings(directory: str, max_bytes: int | None, disk_capacity_bytes: int) -> list[str]:
-    """Return a warning if the logs in ``directory`` are too large.
-
-    The limit is ``max_bytes`` or a quarter of the disk, whichever is smaller. ``max_bytes`` defaults to 1 GB.
-    """
-    deadline = time.monotonic() + LOG_SCAN_TIMEOUT_SECONDS
-    total_bytes, largest_size_and_path = 0, (0, "")
-    for size_and_path in _iter_file_sizes(directory):
-        total_bytes, largest_size_and_path = total_bytes + size_and_path[0], max(largest_size_and_path, size_and_path)
-        if time.monotonic() > deadline:
-            break
-    if total_bytes <= min(max_bytes or DEFAULT_WARNING_THRESHOLD_BYTES, disk_capacity_bytes // 4 or total_bytes):
-        return []
-    return [
-        f"Ray's logs are large: at least {total_bytes / 1e6:.0f} MB, "
-        f"of which {largest_size_and_path[0] / 1e6:.0f} MB in {largest_size_and_path[1]}; "
-        "empty large files with 'truncate -s 0', or set RAY_ROTATION_MAX_BYTES and RAY_ROTATION_BACKUP_COUNT in env "
-        "and restart"
-    ]
+def cap_to_disk(max_bytes: int, disk_capacity_bytes: int) -> int:
+    """Return ``max_bytes`` or a quarter of the disk, whichever is smaller. A capacity of 0 means unknown."""
+    return min(max_bytes, disk_capacity_bytes // 4 or max_bytes)
 
 
 def prune_session_logs(session_dirs: Sequence[Path], max_bytes: int | None, max_age_days: float | None) -> None:
     """Shrink or delete the logs of finished Ray sessions to meet the size and age limits.
 
-    ``session_dirs`` lists the log directories, oldest first. Sessions older than ``max_age_days`` are deleted.
-
-    The remaining sessions may use ``max_bytes`` in total. Newer sessions take priority. A session that does not fit has
-    its largest files truncated. If that is not enough, the session and all older ones are deleted. The newest session
-    is an exception: its largest files are deleted instead of the whole session.
+    ``session_dirs`` lists the log directories, oldest first. Sessions older than ``max_age_days`` are deleted. The
+    others may use ``max_bytes`` in total; see `shrink_logs`.
     """
     import shutil
 
-    available_bytes = max_bytes
-    for session_dir in reversed(session_dirs):
+    stat_by_session = {}
+    for session_dir in session_dirs:
         with suppress(OSError):
-            is_expired = max_age_days and time.time() - session_dir.stat().st_mtime > max_age_days * SECONDS_PER_DAY
-            if not is_expired and available_bytes is not None and available_bytes >= 0:
-                available_bytes -= _shrink_logs(
-                    session_dir, available_bytes, may_delete_files=session_dir == session_dirs[-1]
-                )
-            if is_expired or (available_bytes or 0) < 0:
+            session_stat = session_dir.stat()
+            if max_age_days and time.time() - session_stat.st_mtime > max_age_days * SECONDS_PER_DAY:
                 shutil.rmtree(session_dir, ignore_errors=True)
+            else:
+                stat_by_session[session_dir] = session_stat
+    if max_bytes is None:
+        return
+    files_by_session = {path: sorted(iter_log_files(str(path), max_bytes)) for path in stat_by_session}
+    all_files = [file for files in files_by_session.values() for file in files]
+    excess_bytes = sum(size for _, size, _ in all_files) - max_bytes
+    deleted_paths = shrink_logs(all_files, excess_bytes, max_bytes, _truncate_to_tail, os.unlink)[1]
+    for session_dir, files in files_by_session.items():
+        remaining_paths = [path for _, _, path in files if path not in deleted_paths]
+        has_lost_files = len(remaining_paths) < len(files)
+        if has_lost_files and session_dir != session_dirs[-1] and not any(map(_get_importance, remaining_paths)):
+            shutil.rmtree(session_dir, ignore_errors=True)
+        else:
+            with suppress(OSError):  # a session's age counts from its end
+                session_stat = stat_by_session[session_dir]
+                os.utime(session_dir, ns=(session_stat.st_atime_ns, session_stat.st_mtime_ns))
 
 
-def _shrink_logs(session_dir: Path, available_bytes: int, *, may_delete_files: bool) -> int:
-    """Try to shrink a session's logs to ``available_bytes``, and return their remaining size in bytes."""
-    original_stat = session_dir.stat()
-    size_by_path = {path: size for size, path in sorted(_iter_file_sizes(str(session_dir)), reverse=True)}
-    total_bytes, tail_bytes = sum(size_by_path.values()), min(MAX_TRUNCATED_LOG_BYTES, available_bytes // 10)
-    for path, size in size_by_path.items():
-        if total_bytes > available_bytes and size > tail_bytes + len(TRUNCATION_NOTICE):
-            with suppress(OSError):
-                size_by_path[path] = _truncate_to_tail(path, tail_bytes)
-                total_bytes -= size - size_by_path[path]
-    for path, size in size_by_path.items():
-        if total_bytes > available_bytes and may_delete_files:
-            with suppress(FileNotFoundError):
-                os.unlink(path)
-            total_bytes -= size
-    os.utime(session_dir, ns=(original_stat.st_atime_ns, original_stat.st_mtime_ns))
-    return total_bytes
+def shrink_logs(
+    files: Sequence[LogFile],
+    excess_bytes: int,
+    max_bytes: int,
+    cut: Callable[[str, int], int],
+    delete: Callable[[str], None],
+) -> tuple[int, set[str]]:
+    """Free ``excess_bytes`` from ``files``, listed oldest first. Return the remaining excess and the deleted paths.
+
+    ``cut`` keeps the given number of bytes at the end of a file, and returns its new size. The steps are:
+
+    1. Cut each file that takes over a quarter of ``max_bytes``, so that it does not displace all others.
+    2. Delete the logs of worker processes and other ordinary files.
+    3. Cut jobs' output, then the logs of Ray's servers.
+    4. Delete those too, in the same order.
+    """
+    if excess_bytes <= 0:
+        return excess_bytes, set()
+    size_by_path = {path: size for _, size, path in files}
+    paths_by_importance: tuple[list[str], ...] = ([], [], [])
+    for path in size_by_path:
+        paths_by_importance[_get_importance(path)].append(path)
+    ordinary_paths, important_paths = paths_by_importance[0], paths_by_importance[1] + paths_by_importance[2]
+    huge_paths = [path for path, size in size_by_path.items() if size > max_bytes // 4]
+    tail_bytes, deleted_paths = get_tail_bytes(max_bytes), set()
+    steps = ((huge_paths, False), (ordinary_paths, True), (important_paths, False), (important_paths, True))
+    for paths, should_delete in steps:
+        for path in paths:
+            if excess_bytes <= 0:
+                break
+            size = size_by_path[path]
+            try:
+                if should_delete:
+                    delete(path)
+                    deleted_paths.add(path)
+                    size_by_path[path] = 0
+                elif size > tail_bytes + len(TRUNCATION_NOTICE):
+                    size_by_path[path] = cut(path, tail_bytes)
+            except FileNotFoundError:
+                size_by_path[path] = 0
+            except OSError:
+                continue
+            excess_bytes -= size - size_by_path[path]
+    return excess_bytes, deleted_paths
+
+
+def get_tail_bytes(max_bytes: int) -> int:
+    """Return how much of its end a log keeps when it is cut."""
+    return min(MAX_TRUNCATED_LOG_BYTES, max_bytes // 10)
+
+
+def _get_importance(path: str) -> int:
+    """Return 2 for the log of one of Ray's servers, 1 for a job's output, and 0 for any other file."""
+    name = path.rpartition("/")[2]
+    return 2 if SERVER_LOG_PATTERN.fullmatch(name) else int(name.startswith(JOB_OUTPUT_PREFIX))
 
 
 def _truncate_to_tail(path: str, tail_bytes: int) -> int:
-    with open(path, "rb") as old_file:
+    with open(os.open(path, os.O_RDONLY | os.O_NOFOLLOW), "rb") as old_file:
+        old_stat = os.fstat(old_file.fileno())
         old_file.seek(-tail_bytes, os.SEEK_END)
-        tail, mode = old_file.read(tail_bytes), os.fstat(old_file.fileno()).st_mode & 0o777
+        tail = old_file.read(tail_bytes)
     os.unlink(path)  # the disk may be full, and the file may be a hard link to another node's live log
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as new_file:
-        return new_file.write(TRUNCATION_NOTICE + tail)
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, old_stat.st_mode & 0o777), "wb") as new_file:
+        size = new_file.write(TRUNCATION_NOTICE + tail)
+    os.utime(path, ns=(old_stat.st_atime_ns, old_stat.st_mtime_ns))
+    return size
 
 
-def _iter_file_sizes(directory: str) -> Iterator[tuple[int, str]]:
-    """Yield the size and path of each regular file in a directory tree. Symlinks are not followed."""
+def iter_log_files(directory: str, max_bytes: int, *, counts_holes: bool = True) -> Iterator[LogFile]:
+    """Yield each regular file in a directory tree, with the size that counts towards the limit ``max_bytes``.
+
+    A small file counts as a block, so that the limit bounds the number of files too. Unless ``counts_holes`` is true,
+    a large file counts only with the space that it occupies.
+    """
+    min_size = min(BLOCK_BYTES, max_bytes // 1000)
+    for entry in iter_file_entries(directory):
+        try:
+            file_stat = entry.stat(follow_symlinks=False)
+        except OSError:
+            continue
+        size = file_stat.st_size
+        if size > MAX_TRUNCATED_LOG_BYTES and not counts_holes:
+            size = min(size, file_stat.st_blocks * 512)
+        yield file_stat.st_mtime, max(size, min_size), entry.path
+
+
+def iter_file_entries(directory: str) -> Iterator[os.DirEntry[str]]:
+    """Yield each regular file in a directory tree. Symlinks are not followed, and mounts are not entered."""
     pending_dirs = [directory]
     while pending_dirs:
         with suppress(OSError), os.scandir(pending_dirs.pop()) as entries:
             for entry in entries:
-                with suppress(OSError):
-                    if entry.is_dir(follow_symlinks=False):
-                        pending_dirs.append(entry.path)
-                    elif entry.is_file(follow_symlinks=False):
-                        yield entry.stat().st_size, entry.path
+                if entry.is_file(follow_symlinks=False):
+                    yield entry
+                elif entry.is_dir(follow_symlinks=False) and not os.path.ismount(entry.path):
+                    pending_dirs.append(entry.path)

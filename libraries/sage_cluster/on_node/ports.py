@@ -45,6 +45,16 @@ def is_routable(address: str) -> bool:
     return not address.startswith("127.") and address not in ("0.0.0.0", "::", "::1")  # noqa: S104 - nothing is bound
 
 
+def is_address_missing(address: str) -> bool:
+    """Return whether it is certain that no network interface of this machine has an IP address."""
+    try:
+        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as test_socket:
+            test_socket.bind((address, 0))
+    except OSError as error:
+        return error.errno == errno.EADDRNOTAVAIL
+    return False
+
+
 def join_host_port(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import ports
 from sage_cluster.on_node.authentication import check_auth_environment, check_raylet_token, get_token_if_supported
-from sage_cluster.on_node.conditions import has_missing_session_files
+from sage_cluster.on_node.conditions import has_lost_address, has_missing_session_files
 from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.former_directory import matches_node_name
@@ -275,7 +275,7 @@ def _find_healthy_raylet(spec: StartSpec, running_processes: list[Process]) -> P
     ):
         return None
     raylet = next(process for process in running_processes if process.role == "raylet")
-    if has_missing_session_files(raylet):
+    if has_missing_session_files(raylet) or has_lost_address(spec["temp_dir"], raylet):
         return None
     return raylet if not spec["session"] or raylet.session == spec["session"] else None
 

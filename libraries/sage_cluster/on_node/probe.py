@@ -14,12 +14,14 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
 from sage_cluster.on_node.conditions import get_disk_space, get_oom_warnings, get_storage_warnings
+from sage_cluster.on_node.damage import JOBS_API_PART, find_ended_parts, is_jobs_api_silent
 from sage_cluster.on_node.deploy.inventory import read_inventory
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.main import handle_request, write_prefixed_line
 from sage_cluster.on_node.ports import find_listening_ports, get_raylet_identity, read_listening_sockets
 from sage_cluster.on_node.processes import get_environ_value
 from sage_cluster.on_node.raylet_health import get_raylet_health
+from sage_cluster.on_node.run_record import read_run_record, select_parts
 from sage_cluster.on_node.sessions import (
     SETTINGS_FINGERPRINT_VARIABLE,
     check_no_foreign_ray,
@@ -44,8 +46,13 @@ def probe(spec: ProbeSpec) -> ProbeResponse:
     gcs = next((process for process in processes if process.role == "gcs"), None)
     sockets = read_listening_sockets()
     node_list_fields = _probe_ray_node_list(spec, gcs, foreign_processes)
+    damaged_parts = find_ended_parts(read_run_record(temp_dir), raylet, processes)
+    has_dashboard = "nodes" in node_list_fields and "dashboard" in select_parts(processes)
+    if raylet and has_dashboard and is_jobs_api_silent(spec, raylet.address):
+        damaged_parts.append(JOBS_API_PART)
     return {
         **node_list_fields,
+        "damaged_parts": damaged_parts,
         **_read_cluster_wide_fields(spec, raylet if "nodes" in node_list_fields else None),
         "fingerprint": get_environ_value(raylet.environ, SETTINGS_FINGERPRINT_VARIABLE) if raylet else "",
         **_get_versions_if_requested(spec, raylet),

@@ -29,7 +29,7 @@ RayAndPythonVersions = SizeLimitedDict[str]
 
 
 class LogLimits(TypedDict):
-    """Limits on the logs of a node's finished sessions; None means unlimited."""
+    """Limits on a node's logs; None means unlimited."""
 
     max_bytes: int | None
     max_days: float | None
@@ -172,6 +172,7 @@ class StartSpec(NodeSpec):
     - ``token_fallback``: whether to start without a token if Ray does not support tokens.
     - ``fingerprint``: a hash of the settings, to be saved in Ray's environment.
     - ``stage_frame``: the prefix of each progress line.
+    - ``is_repair``: whether a supervisor asks, whose watch can then save the old logs.
 
     For a head:
 
@@ -200,6 +201,7 @@ class StartSpec(NodeSpec):
     token_fallback: NotRequired[bool]
     stage_frame: NotRequired[str]
     head_network: NotRequired[str]
+    is_repair: NotRequired[bool]
 
 
 class StopSpec(NodeSpec):
@@ -275,11 +277,29 @@ class WatchSpec(NodeSpec):
 
 
 class LogSpec(NodeSpec):
-    """A request for the last lines of a log. If ``containing`` is set, only lines with that text are returned."""
+    """A request for the last lines of a log. If ``containing`` is set, only lines with that text are returned.
+
+    ``previous`` asks for the last run of Ray that has ended.
+    """
 
     log: str
     lines: int
     containing: NotRequired[str]
+    previous: NotRequired[bool]
+
+
+class JobOutputSpec(NodeSpec):
+    """A request for the saved output of a job. ``job`` is a submission id, or the name of a declared job."""
+
+    job: str
+
+
+class JobOutputResponse(TypedDict):
+    """The end of a job's output, and whether that is all of it. ``path`` is empty if the node has no such output."""
+
+    path: str
+    text: str
+    is_whole: bool
 
 
 class DeploySpec(NodeSpec):
@@ -657,10 +677,11 @@ class OptionalProbeFields(TypedDict, total=False):
     work: FailFastList[WorkStatusRow]
     fingerprint: str
     temp_dir: str
+    damaged_parts: FailFastList[str]
 
 
 class ProbeResponse(OptionalProbeFields):
-    """The status that a node reports. ``health`` is "ok", "hung", "files missing", "unknown" or "none"."""
+    """The status that a node reports. See `raylet_health.get_raylet_health` for the values of ``health``."""
 
     processes: FailFastList[ProcessRow]
     raylet: RunningRaylet | None
@@ -721,7 +742,9 @@ class Heartbeat(TypedDict):
     """The state of a monitored node.
 
     ``running`` lists the roles of its Ray processes, and ``stopped`` lists the roles of the suspended ones. ``nodes``
-    is Ray's list of nodes, or None if this node cannot query that list now.
+    is Ray's list of nodes, or None if this node cannot query that list now. ``damaged_parts`` names the lesser servers
+    that have failed, once they have been checked. ``disks`` says how full each of Ray's disks is, in percent,
+    keyed by a directory on it.
     """
 
     running: FailFastList[str]
@@ -732,6 +755,8 @@ class Heartbeat(TypedDict):
     nodes: FailFastList[RayNodeInfo] | None
     dashboard_wanted: bool
     release: NotRequired[str | None]
+    damaged_parts: NotRequired[FailFastList[str] | None]
+    disks: NotRequired[SizeLimitedDict[int]]
 
 
 @final
@@ -750,7 +775,45 @@ class ProcessExitMessage(TypedDict):
     after_oom_kill: NotRequired[bool]
 
 
-WatchMessage = HeartbeatMessage | ProcessExitMessage
+class CauseReport(TypedDict):
+    """The cause of the end of the run with ``node_id``. ``log`` names the log that has the evidence, if one does."""
+
+    node_id: str
+    cause: str
+    detail: str
+    log: str
+
+
+@final
+class DiagnosisMessage(TypedDict):
+    """A message with the cause of a raylet's or GCS's exit."""
+
+    diagnosis: CauseReport
+
+
+WatchMessage = HeartbeatMessage | ProcessExitMessage | DiagnosisMessage
+
+
+class PartCommand(TypedDict):
+    """The command line of one of Ray's servers, and the files of its standard output and standard error."""
+
+    argv: list[str]
+    output_paths: list[str]
+
+
+class RunRecord(TypedDict):
+    """The facts about a raylet's run that a node stores; see `sage_cluster.on_node.run_record`.
+
+    ``parts`` has the lesser servers that were started with the raylet, keyed by role.
+    """
+
+    node_id: str
+    log_dir: str
+    boot_id: str
+    init_start: int
+    has_local_address: bool
+    spill_dirs: list[str]
+    parts: dict[str, PartCommand]
 
 
 @final

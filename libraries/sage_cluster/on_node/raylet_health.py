@@ -4,7 +4,12 @@ from __future__ import annotations
 
 import socket
 
-from sage_cluster.on_node.conditions import FILES_MISSING_STATUS, has_missing_session_files
+from sage_cluster.on_node.conditions import (
+    ADDRESS_LOST_STATUS,
+    FILES_MISSING_STATUS,
+    has_lost_address,
+    has_missing_session_files,
+)
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.ports import find_listening_ports
 from sage_cluster.on_node.sessions import Process, find_session_processes
@@ -14,7 +19,7 @@ HEALTH_CHECK_RPC_PATH = "/grpc.health.v1.Health/Check"
 
 
 def get_raylet_health(temp_dir: str, raylet: Process | None, if_agent_is_busy: str = "ok") -> str:
-    """Return the raylet's health: "ok", "hung", "files missing", "unknown", or "none" if there is no raylet.
+    """Return the raylet's health: "ok", "hung", "files missing", "address lost", "unknown", or "none" without one.
 
     An open port does not prove that the raylet works, so the health endpoint of Ray's dashboard agent is queried.
     ``if_agent_is_busy`` is returned if the raylet answers but its agent does not.
@@ -25,6 +30,8 @@ def get_raylet_health(temp_dir: str, raylet: Process | None, if_agent_is_busy: s
         return "hung"
     if has_missing_session_files(raylet):
         return FILES_MISSING_STATUS
+    if has_lost_address(temp_dir, raylet):
+        return ADDRESS_LOST_STATUS
     return _query_health_through_agent(temp_dir, raylet, if_agent_is_busy)
 
 

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import shutil
 import stat
 import time
 import zlib
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import log_limits, state_files
+from sage_cluster.on_node.conditions import MIN_FREE_DISK_BYTES, get_disk_space, is_disk_filling
+from sage_cluster.on_node.run_record import remove_run
 from sage_cluster.on_node.sessions import (
     DASHBOARD_COMMAND_FILE,
     Process,
@@ -29,6 +33,9 @@ UNARCHIVED_LOG_DIR_PREFIX = "saved_"
 LOG_MOVE_TIMEOUT_SECONDS = 10.0
 """Time limit for moving logs, so that a stop finishes even if logs are large or all nodes write to a shared home."""
 COPY_CHUNK_BYTES = 2**20
+MAX_LOGS_SAVED_BY_REPAIR = 3000
+"""The number of log files beyond which pruning and moving them would delay a repair noticeably."""
+PARTIAL_COPY_NAME = "partial-copy"
 PROC_MOUNTS_PATH = Path("/proc/self/mounts")
 LATEST_SESSION_LINK = "session_latest"
 NODE_MARKERS_DIR_NAME = "sage_cluster_nodes"
@@ -94,16 +101,18 @@ def _find_owned_directories(parent_dir: str, pattern: str) -> list[Path]:
         return []  # nothing there belongs to this user
 
 
-def remove_sessions(temp_dir: str, log_dir: str, max_saved_sessions: int, limits: LogLimits | None = None) -> list[str]:
-    """Delete this user's Ray session directories in ``temp_dir``, and move their logs to ``log_dir``.
+def remove_sessions(
+    temp_dir: str, log_dir: str, max_saved_sessions: int, limits: LogLimits | None = None, *, is_repair: bool = False
+) -> list[str]:
+    """Delete this user's Ray sessions in ``temp_dir`` and their spilled objects, and move their logs to ``log_dir``.
 
     Only paths with the names that Ray creates are touched. A session directory is kept if another node on this machine
     still uses it. It also remains if it contains another user's files, such as those that a container wrote as root.
     Returns the names of the removed sessions.
 
-    The logs of the newest ``max_saved_sessions`` sessions are retained. Logs that cannot be moved stay in ``temp_dir``
-    until the next call. ``limits`` caps the age and the total size of the logs in ``temp_dir`` and ``log_dir``.
+    See `save_logs` for the other arguments. If there are many logs, a repair leaves that step to the node's watch.
     """
+    remove_run(temp_dir)
     initial_unarchived_logs = list_unarchived_log_dirs(temp_dir)
     links = find_session_symlinks(temp_dir).items()
     removed_session_names = [
@@ -126,12 +135,60 @@ def remove_sessions(temp_dir: str, log_dir: str, max_saved_sessions: int, limits
     for unarchived_log_dir in set(list_unarchived_log_dirs(temp_dir)).difference(initial_unarchived_logs):
         with suppress(OSError):
             os.utime(unarchived_log_dir)  # The age of these logs counts from now.
-    if log_dir and limits:  # Prune first, because moving the logs could fill the disk of log_dir.
-        log_directories = [*list_session_directories(os.path.expanduser(log_dir)), *list_unarchived_log_dirs(temp_dir)]
-        log_limits.prune_session_logs(log_directories, limits["max_bytes"], limits["max_days"])
-    if log_dir:
-        _archive_logs(temp_dir, Path(log_dir).expanduser(), max_saved_sessions)
+    if log_dir and not (is_repair and _should_save_logs_later(temp_dir, log_dir, max_saved_sessions)):
+        save_logs(temp_dir, log_dir, max_saved_sessions, limits, LOG_MOVE_TIMEOUT_SECONDS)
     return removed_session_names
+
+
+def list_finished_log_dirs(temp_dir: str, log_dir: str) -> list[Path]:
+    """Return the log directories of the sessions that were removed, newest last."""
+    return [*list_session_directories(os.path.expanduser(log_dir)), *list_unarchived_log_dirs(temp_dir)]
+
+
+def save_logs(temp_dir: str, log_dir: str, max_saved_sessions: int, limits: LogLimits | None, timeout: float) -> None:
+    """Prune the logs of finished sessions, and move them from ``temp_dir`` to ``log_dir``.
+
+    The logs of the newest ``max_saved_sessions`` sessions are retained. ``limits`` caps their age and total size. Logs
+    that cannot be moved within ``timeout`` seconds, or while another process is moving them, stay until the next call.
+    """
+    with _try_lock_directory(temp_dir) as is_free:
+        if not is_free:
+            return
+        if limits:  # Prune first, because moving the logs could fill the disk of log_dir.
+            max_bytes, capacity_bytes = limits["max_bytes"], get_disk_space(os.path.expanduser(log_dir))[1]
+            log_limits.prune_session_logs(
+                list_finished_log_dirs(temp_dir, log_dir),
+                max_bytes and log_limits.cap_to_disk(max_bytes, capacity_bytes),
+                limits["max_days"],
+            )
+        _archive_logs(temp_dir, Path(log_dir).expanduser(), max_saved_sessions, timeout)
+
+
+def _should_save_logs_later(temp_dir: str, log_dir: str, max_saved_sessions: int) -> bool:
+    """Return whether there are many log files, and Ray has room to start without their being pruned."""
+    if is_disk_filling(temp_dir) or get_disk_space(temp_dir)[0] < MIN_FREE_DISK_BYTES:
+        return False
+    if len(list_unarchived_log_dirs(temp_dir)) > max_saved_sessions:  # Ray never runs long enough for the watch
+        return False
+    directories = map(str, list_finished_log_dirs(temp_dir, log_dir))
+    files = chain.from_iterable(map(log_limits.iter_file_entries, directories))
+    return any(islice(files, MAX_LOGS_SAVED_BY_REPAIR, None))
+
+
+@contextmanager
+def _try_lock_directory(directory: str) -> Iterator[bool]:
+    """Lock a directory, and yield False if another process has locked it. One that cannot be locked counts as free."""
+    descriptor, is_free = None, True
+    try:
+        descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError as error:
+        is_free = not isinstance(error, BlockingIOError)
+    try:
+        yield is_free
+    finally:
+        if descriptor is not None:
+            os.close(descriptor)
 
 
 def _remove_ray_discovery_files(directory: Path) -> None:
@@ -220,23 +277,26 @@ def _move_log_directory(source: Path, destination: Path, copy_file: Callable[[st
     with suppress(OSError):
         source.rename(destination)
         return
+    partial_copy = destination.with_name(PARTIAL_COPY_NAME)
+    shutil.rmtree(partial_copy, ignore_errors=True)  # the last process may have been killed while it copied
     try:
-        shutil.copytree(source, destination, symlinks=True, copy_function=copy_file)
+        shutil.copytree(source, partial_copy, symlinks=True, copy_function=copy_file)
+        partial_copy.rename(destination)
     except OSError:
-        shutil.rmtree(destination, ignore_errors=True)
+        shutil.rmtree(partial_copy, ignore_errors=True)
         raise
     shutil.rmtree(source, ignore_errors=True)
     if source.exists():  # Under its old name, the remainder would be archived again, and displace older logs.
         source.rename(source.with_name(f"undeletable-{source.name}"))
 
 
-def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int) -> None:
+def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int, timeout: float) -> None:
     """Move the logs of finished sessions from ``temp_dir`` to ``log_dir``, keeping the newest ``max_saved_sessions``.
 
     A full, unavailable, read-only or slow ``log_dir`` must not keep the node from stopping. Logs that cannot be moved
     in time are therefore left for the next call.
     """
-    deadline = time.monotonic() + LOG_MOVE_TIMEOUT_SECONDS
+    deadline = time.monotonic() + timeout
 
     def check_deadline() -> None:
         if time.monotonic() >= deadline:

@@ -61,6 +61,7 @@ from sage_cluster.on_node.ray_arguments import (
 )
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray_nodes, report_dead_raylets
 from sage_cluster.on_node.resources import get_resource_warnings, increase_open_file_limit
+from sage_cluster.on_node.run_record import record_run
 from sage_cluster.on_node.session_files import list_session_log_dirs, remove_sessions, symlink_external_session_dirs
 from sage_cluster.on_node.sessions import (
     HEAD_HOST_VARIABLE,
@@ -200,6 +201,8 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
     increase_open_file_limit()
     preflight_result = preflight.run_preflight_checks(spec, token, preloaded_cli.process.pid if preloaded_cli else 0)
     symlink_external_session_dirs(temp_dir, preflight_result.running_processes)
+    # An earlier release may have started them.
+    record_run(temp_dir, preflight_result.running_processes, read_stored_token(temp_dir))
     if preflight_result.raylet:
         pid, raylet_identity = preflight_result.raylet.pid, get_raylet_identity(preflight_result.raylet)
         return {
@@ -218,7 +221,8 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
     cleanup_notes = describe_processes(preflight_result.running_processes)
     if preflight_result.running_processes:
         force_stop(temp_dir)
-    cleanup_notes += remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
+    limits, is_repair = spec.get("log_limits"), spec.get("is_repair", False)
+    cleanup_notes += remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], limits, is_repair=is_repair)
     if spec["role"] == "head" and not spec["recover"]:
         remove_gcs_storage(temp_dir)
     preflight.check_directory_usable(temp_dir)
@@ -240,8 +244,10 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
         _run_ray_start(command, preflight_result, spec, preloaded_cli, address)
     cleanup_notes += unregister_future.result()
     preflight.restrict_directory_permissions(temp_dir)
-    for process in find_session_processes(temp_dir):
+    processes = find_session_processes(temp_dir)
+    for process in processes:
         if process.role == "raylet":
+            record_run(temp_dir, processes, preflight_result.token, replaces=True)
             symlink_external_session_dirs(temp_dir, [process])
             save_oom_kill_baseline(temp_dir, oom_kills_before)
             pid, raylet_identity = process.pid, get_raylet_identity(process)

@@ -10,13 +10,14 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files, default_address, stop_mark
-from sage_cluster.on_node.authentication import remove_token
+from sage_cluster.on_node.authentication import read_stored_token, remove_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_storage import remove_gcs_storage
 from sage_cluster.on_node.node_lock import with_node_lock
 from sage_cluster.on_node.ports import CONNECT_TIMEOUT_SECONDS, get_connection_error, is_routable, resolve_host
 from sage_cluster.on_node.processes import ProcessStat, get_environ_value, send_signals, wait_for_exit
 from sage_cluster.on_node.ray_arguments import get_option_value
+from sage_cluster.on_node.run_record import record_run
 from sage_cluster.on_node.session_files import list_unarchived_log_dirs, remove_sessions, symlink_external_session_dirs
 from sage_cluster.on_node.sessions import (
     HEAD_HOST_VARIABLE,
@@ -58,6 +59,7 @@ def stop(spec: StopSpec) -> StopResponse:
         with suppress(OSError):
             os.unlink(f"{cluster_files.get_cluster_data_dir(spec)}/work.json")
     symlink_external_session_dirs(temp_dir, initial_processes)
+    record_run(temp_dir, initial_processes, read_stored_token(temp_dir))  # an earlier release may have started them
     raylet_pids_without_gcs = {
         process.pid for process in initial_processes if process.role == "raylet" and _is_gcs_unreachable(process)
     }

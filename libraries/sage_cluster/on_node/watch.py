@@ -2,6 +2,8 @@
 
 Exits are detected through pidfd_open(2) if the kernel supports it, and by polling otherwise.
 
+The cause of an exit follows in a message of its own, so that reading logs delays no repair.
+
 A one-way network failure also stops the heartbeats. If no packets reach the node, it gets no TCP acknowledgement for
 its last heartbeat, and TCP holds back the later ones.
 
@@ -23,24 +25,30 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import state_files
+from sage_cluster.on_node.causes import diagnose_exit
 from sage_cluster.on_node.cgroups import count_oom_kills
+from sage_cluster.on_node.damage import JOBS_API_PART
 from sage_cluster.on_node.deploy.inventory import get_running_package
 from sage_cluster.on_node.environment import EnvironmentNotFoundError
 from sage_cluster.on_node.former_directory import resolve_temp_dir
+from sage_cluster.on_node.housekeeping import Housekeeper
 from sage_cluster.on_node.main import write_prefixed_line
-from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_process_stat
+from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_process_stat, send_signals
 from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, query_ray_nodes
 from sage_cluster.on_node.raylet_health import get_raylet_health
+from sage_cluster.on_node.run_record import DISABLE_FRONTEND_FLAG, read_run_record
 from sage_cluster.on_node.sessions import DASHBOARD_COMMAND_FILE, Process, find_session_processes
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from sage_cluster.on_node.protocol import Heartbeat, ProcessExitMessage, RayNodeInfo, WatchMessage, WatchSpec
 
 WATCHED_ROLES = ("raylet", "gcs", "dashboard")
 PROCESS_POLL_INTERVAL_SECONDS = 0.5
 MIN_REFRESH_INTERVAL_SECONDS = 1.0
-DISABLE_FRONTEND_FLAG = "--disable-frontend"
-"""The flag that Ray (2.60) passes to the dashboard process when the dashboard is disabled."""
+RESTART_REQUEST_PREFIX = "restart "
+"""The start of the controller's request to restart a damaged part, whose name follows."""
 OOM_KILL_LOOKBACK_HEARTBEATS = 3
 """A process exit is reported as a possible OOM kill if the OOM killer acted within this many heartbeats."""
 MAX_AGENT_BUSY_SECONDS = 300.0
@@ -65,12 +73,19 @@ class RayProcessMonitor:
         self._raylet_health = "none"
         self._agent_busy_since: float | None = None
         self._ray_nodes: list[RayNodeInfo] | None = None
+        self._housekeeper = Housekeeper(lambda: (self._spec, self._find_watched("raylet")))
+        self._is_restarting_dashboard = False
+        self._output_lock = threading.Lock()
 
     def run(self) -> None:
         """Send heartbeats and report the exits of Ray processes until the controller disconnects."""
         self._poller.register(STDIN_FD, select.POLLIN)
         self._watch_new_processes()
         threading.Thread(target=self._run_refresh_loop, daemon=True).start()
+        self._housekeeper.start()
+        required_roles = ("gcs", "raylet") if self._spec["role"] == "head" else ("raylet",)
+        if missing_role := next((role for role in required_roles if not self._find_watched(role)), None):
+            _run_in_background(lambda: self._report_cause(missing_role, follows_oom_kill=False))
         last_process_scan_time = time.monotonic()
         next_heartbeat_time = 0.0
         self._reset_ping_timeout()
@@ -88,8 +103,8 @@ class RayProcessMonitor:
                     if not stdin_data:
                         return
                     self._reset_ping_timeout()
-                    if b"respawn dashboard\n" in stdin_data:
-                        self._respawn_dashboard()
+                    for request in stdin_data.decode(errors="replace").splitlines():
+                        self._handle_request(request)
                 else:
                     self._report_exit(descriptor)
             for negated_pid in [
@@ -101,6 +116,19 @@ class RayProcessMonitor:
             if time.monotonic() - last_process_scan_time >= PROCESS_POLL_INTERVAL_SECONDS:
                 self._watch_new_processes()
                 last_process_scan_time = time.monotonic()
+
+    def _handle_request(self, request: str) -> None:
+        if request == "respawn dashboard":
+            self._respawn_dashboard()
+        elif request == f"{RESTART_REQUEST_PREFIX}{JOBS_API_PART}":
+            self._kill_dashboard()
+        elif request.startswith(RESTART_REQUEST_PREFIX):
+            role = request.removeprefix(RESTART_REQUEST_PREFIX)
+            _run_in_background(lambda: self._housekeeper.restart_ended_part(role))
+
+    def _find_watched(self, role: str) -> Process | None:
+        """Return the watched process with this role, or None. Any thread may call this method."""
+        return next((process for process in list(self._watched_processes.values()) if process.role == role), None)
 
     def _reset_ping_timeout(self) -> None:
         """Restart the timer that kills this process if the controller stops sending pings.
@@ -143,10 +171,34 @@ class RayProcessMonitor:
         if pidfd_or_negated_pid >= 0:
             self._poller.unregister(pidfd_or_negated_pid)
             os.close(pidfd_or_negated_pid)
+        if process.role == "dashboard" and self._is_restarting_dashboard:
+            self._is_restarting_dashboard = False
+            self._respawn_dashboard()
+            return
         message: ProcessExitMessage = {"ended": process.role, "pid": process.pid}
         if count_oom_kills() > self._recent_oom_counts[0]:
             message["after_oom_kill"] = True
         self._send(message)
+        if process.role != "dashboard":
+            _run_in_background(lambda: self._report_cause(process.role, follows_oom_kill="after_oom_kill" in message))
+
+    def _report_cause(self, role: str, *, follows_oom_kill: bool) -> None:
+        if record := read_run_record(self._spec["temp_dir"]):
+            is_in_image = "container" in self._spec
+            diagnosis = diagnose_exit(record, role, follows_oom_kill=follows_oom_kill, is_in_image=is_in_image)
+            self._send({"diagnosis": diagnosis})
+
+    def _kill_dashboard(self) -> None:
+        """Kill the dashboard and its modules, to be restarted on its exit. Jobs and Serve run in other processes."""
+        dashboard = self._find_watched("dashboard")
+        if not dashboard or not state_files.find_state_path(self._spec["temp_dir"], DASHBOARD_COMMAND_FILE):
+            return
+        processes, family = find_session_processes(self._spec["temp_dir"]), [dashboard]
+        for parent in family:
+            family.extend(process for process in processes if process.parent == parent.pid)
+        self._is_restarting_dashboard = True
+        for process in family:
+            send_signals(process, signal.SIGKILL)
 
     def _save_dashboard_command(self, dashboard: Process) -> None:
         """Save the dashboard's command line and environment, so that it can be restarted after a crash.
@@ -180,7 +232,7 @@ class RayProcessMonitor:
             self._watch_new_processes()
 
     def _build_heartbeat(self) -> Heartbeat:
-        raylet = next((process for process in self._watched_processes.values() if process.role == "raylet"), None)
+        raylet = self._find_watched("raylet")
         suspended_roles = [
             process.role
             for process in self._watched_processes.values()
@@ -195,6 +247,8 @@ class RayProcessMonitor:
             "release": get_running_package(raylet.environ) if raylet else None,
             "nodes": self._ray_nodes,
             "dashboard_wanted": self._spec["role"] == "head" and self._spec["dashboard"],
+            "damaged_parts": self._housekeeper.list_damaged_parts(raylet),
+            "disks": self._housekeeper.used_percent_by_directory,
         }
 
     def _run_refresh_loop(self) -> None:
@@ -235,7 +289,13 @@ class RayProcessMonitor:
             return None
 
     def _send(self, message: WatchMessage) -> None:
-        write_prefixed_line(json.dumps(message), self._spec["message_frame"])
+        with self._output_lock:
+            write_prefixed_line(json.dumps(message), self._spec["message_frame"])
+
+
+def _run_in_background(task: Callable[[], None]) -> None:
+    with suppress(RuntimeError):  # the node may be out of threads, and must still send heartbeats
+        threading.Thread(target=task, daemon=True).start()
 
 
 def watch(spec: WatchSpec) -> None:

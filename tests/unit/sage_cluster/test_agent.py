@@ -112,7 +112,9 @@ class LocalPool:
 def nodes_over(pool: LocalPool) -> RayNodes:
     return RayNodes(
         cast("SshPool", pool),
-        SimpleNamespace(get_start_request_version=lambda _: [], get_stop_request_version=lambda _: []),
+        SimpleNamespace(
+            get_start_request_version=lambda _: [], get_stop_request_version=lambda _: [], is_repairing=False
+        ),
     )
 
 

@@ -188,7 +188,7 @@ def test_a_home_that_is_slow_hinders_no_stop_either(tmp_path: Path, monkeypatch:
     log_dir, rename = tmp_path / "kept", os.rename
 
     def rename_on_one_disk(source: Path, target: Path) -> None:
-        if log_dir in Path(target).parents:
+        if log_dir in Path(target).parents and log_dir not in Path(source).parents:
             raise OSError(errno.EXDEV, os.strerror(errno.EXDEV))
         rename(source, target)
 
@@ -243,7 +243,7 @@ def test_archived_logs_are_kept_if_their_source_cannot_be_deleted(tmp_path, monk
     log_dir, rename, rmdir = tmp_path / "kept", os.rename, os.rmdir
 
     def rename_on_one_disk(source, target):
-        if log_dir in Path(target).parents:
+        if log_dir in Path(target).parents and log_dir not in Path(source).parents:
             raise OSError(errno.EXDEV, os.strerror(errno.EXDEV))
         rename(source, target)
 

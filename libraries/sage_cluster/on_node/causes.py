@@ -1,0 +1,75 @@
+"""Finds out why this node's raylet or GCS has ended. A cause is named only if the node has evidence of it."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node.conditions import get_disk_space
+from sage_cluster.on_node.run_record import read_boot_identity
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.protocol import CauseReport, RunRecord
+
+LOG_STEM_BY_ROLE = {"raylet": "raylet", "gcs": "gcs_server"}
+NAME_BY_ROLE = {"raylet": "raylet", "gcs": "GCS"}
+LOG_TAIL_BYTES = 200_000
+MAX_QUOTE_CHARACTERS = 300
+FULL_DISK_FREE_BYTES = 2**20
+LAST_WORDS_PATTERN = re.compile(
+    r"agent failed, agent_name = (?P<agent>\w+)"
+    r"|(?P<sigterm>received SIGTERM)"
+    r"|^\[[^]\n]* C \d+ \d+\] (?P<fatal>.+)"
+    r"|(?P<signal>\*\*\* SIG(?!TERM)[A-Z]+ received.*)"
+    r"|(?P<exception>Unhandled exception: .+)",
+    re.MULTILINE,
+)
+"""Matches the lines after which a server of Ray exits. Other errors may be unrelated to its end."""
+
+
+def diagnose_exit(
+    record: RunRecord, role: str, *, follows_oom_kill: bool = False, is_in_image: bool = False
+) -> CauseReport:
+    """Return the cause of the end of the recorded run's raylet or GCS, which ``role`` names."""
+
+    def report(cause: str, detail: str, log: str = "") -> CauseReport:
+        return {"node_id": record["node_id"], "cause": cause, "detail": detail, "log": log}
+
+    name, log_name = NAME_BY_ROLE[role], f"{LOG_STEM_BY_ROLE[role]}.out"
+    if _has_rebooted(record, is_in_image=is_in_image):
+        return report("reboot", "the machine has booted since Ray started")
+    match = LAST_WORDS_PATTERN.search(_read_tail(f"{record['log_dir']}/{log_name}"))
+    if not match and (match := LAST_WORDS_PATTERN.search(_read_tail(f"{record['log_dir']}/{log_name[:-3]}err"))):
+        log_name = f"{log_name[:-3]}err"
+    kind = match.lastgroup if match else None
+    free_bytes, total_bytes = get_disk_space(record["log_dir"])
+    quote = match[kind].strip()[:MAX_QUOTE_CHARACTERS] if match and kind else ""
+    if kind == "sigterm":
+        cause = report("terminated", f"the {name} received SIGTERM", log_name)
+    elif follows_oom_kill and kind in (None, "agent"):
+        cause = report("out of memory", f"the kernel killed a process for lack of memory just before the {name} ended")
+    elif "No space left on device" in quote or (total_bytes and free_bytes < FULL_DISK_FREE_BYTES):
+        cause = report("disk full", f"the disk of {record['log_dir']} was full", log_name)
+    elif kind == "agent":
+        cause = report("agent died", f"Ray's {quote} ended, and the raylet followed it", f"{quote}.log")
+    elif kind:
+        cause = report("ray error", quote, log_name)
+    else:
+        cause = report("unknown", f"the {name} left no last error, as after SIGKILL", log_name)
+    return cause
+
+
+def _has_rebooted(record: RunRecord, *, is_in_image: bool) -> bool:
+    boot_id, init_start = read_boot_identity()
+    # In an image, process 1 belongs to the container, which a repair replaces.
+    pairs = ((record["boot_id"], boot_id), (record["init_start"], 0 if is_in_image else init_start))
+    return any(before and now and before != now for before, now in pairs)
+
+
+def _read_tail(path: str) -> str:
+    with suppress(OSError), open(path, "rb") as file:
+        file.seek(max(0, os.fstat(file.fileno()).st_size - LOG_TAIL_BYTES))
+        return file.read(LOG_TAIL_BYTES).decode(errors="replace")
+    return ""
