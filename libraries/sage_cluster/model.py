@@ -22,7 +22,7 @@ class NodeState(StrEnum):
     CUT_OFF = "cut_off"  # it does not answer, though Ray calls it ALIVE
     UNREGISTERED = "unregistered"  # its raylet runs, but Ray does not call it ALIVE
     HUNG = "hung"  # its raylet exists but does not answer
-    INCOMPLETE = "incomplete"  # processes are left, but the raylet, its sockets or the head's GCS are gone
+    INCOMPLETE = "incomplete"  # processes are left, but the raylet, its sockets, its address or the GCS are gone
 
 
 @accept_deprecated_arguments(compat.convert_node_status_arguments)
@@ -35,6 +35,9 @@ class NodeStatus:
     includes the node's name.
 
     ``release`` names the package that the node's Ray runs, and ``deployed_release`` the one that is deployed there.
+
+    ``damaged_parts`` names the servers that have failed while the raylet runs on: "log_monitor", "client_server",
+    "dashboard" or "jobs_api". Each has a warning.
     """
 
     name: str
@@ -56,6 +59,7 @@ class NodeStatus:
     warnings: tuple[str, ...] = ()
     release: str = ""
     deployed_release: str = ""
+    damaged_parts: tuple[str, ...] = ()
 
 
 class SupervisorView(TypedDict):
@@ -83,6 +87,10 @@ class Incident:
 
     ``seconds`` is the time from detection to the end of the repair. If the node recovered without a repair, it is the
     time from detection until the node was running again.
+
+    ``reason`` is what the supervisor observed. ``cause`` is why that happened, such as "reboot" or "unknown", and
+    ``detail`` explains it. ``evidence`` is the command that shows more. ``swings`` counts the relapses of a node that
+    keeps failing and recovering by itself; its incident stays open until it is stable.
     """
 
     reason: str
@@ -93,6 +101,10 @@ class Incident:
     quarantined: str = ""
     over: str = ""
     seconds: float | None = None
+    cause: str = "unknown"
+    detail: str = ""
+    evidence: str = ""
+    swings: int = 0
 
 
 @dataclass(frozen=True)

@@ -162,7 +162,9 @@ def print_nodes(nodes: Sequence[NodeStatus], supervisor_state_by_node: Mapping[s
         (
             node.name,
             node.role,
-            click.style(node.state, fg=STATE_COLOURS[node.state]),
+            click.style("damaged", fg="yellow")
+            if node.damaged_parts and node.state is NodeState.RUNNING
+            else click.style(node.state, fg=STATE_COLOURS[node.state]),
             node.ray_state or "-",
             supervisor_state_by_node[node.name]["state"] if node.name in supervisor_state_by_node else "-",
             node.address or "-",
@@ -190,12 +192,14 @@ def print_node_problems(nodes: Sequence[NodeStatus]) -> None:
 
 
 def print_incidents(incidents: Mapping[str, Incident]) -> None:
-    """Print each node's most recent incident, with its duration and its timestamps in local time."""
+    """Print each node's most recent incident, with its duration, its timestamps in local time and its cause."""
     rows = []
     for name, incident in incidents.items():
         repaired_column_text = format_local_time(incident.repaired)
         if incident.quarantined and not incident.over:
             repaired_column_text = "gave up" if incident.decided else "quarantined"
+        elif incident.swings and not incident.over:
+            repaired_column_text = f"flapping, {incident.swings} relapses"
         elif incident.over and not incident.repaired:
             repaired_column_text = f"over {format_local_time(incident.over)}"
         rows.append(
@@ -209,3 +213,7 @@ def print_incidents(incidents: Mapping[str, Incident]) -> None:
             )
         )
     print_table(("NODE", "LAST INCIDENT", "NOTICED", "DECIDED", "REPAIRED", "TOOK"), rows)
+    for name, incident in incidents.items():
+        click.echo(f"{name}: cause: {': '.join(filter(None, (incident.cause, incident.detail)))}")
+        if incident.evidence:
+            click.echo(f"  -> {incident.evidence}")

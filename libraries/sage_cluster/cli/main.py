@@ -199,7 +199,7 @@ def journal(call: CliInvocation, last: int) -> None:
         return
     for event in events:
         outcome_label = {True: "ok", False: "FAILED", None: ""}[event.get("success")]
-        keys = ("operation", "node", "job", "state", "action", "reason", "error")
+        keys = ("operation", "node", "job", "state", "action", "part", "reason", "error", "cause", "detail", "evidence")
         details = (str(event.get(key, "")) for key in keys)
         click.echo("  ".join(filter(None, (format_local_time(event["time"]), event["event"], *details, outcome_label))))
     if not events:

@@ -12,11 +12,17 @@ from sage_cluster.model import NodeState, NodeStatus
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import NoPythonError
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
-from sage_cluster.on_node.conditions import FILES_MISSING_STATUS
+from sage_cluster.on_node.conditions import ADDRESS_LOST_STATUS, FILES_MISSING_STATUS
+from sage_cluster.on_node.damage import DESCRIPTION_BY_DAMAGED_PART
 from sage_cluster.on_node.protocol import ProbeResponse, RayNodeInfo
 from sage_cluster.ssh.pool import map_in_parallel
 
 ProbeResults = list[tuple[RayNode, ProbeResponse | SageError]]
+PROBLEM_BY_HEALTH = {
+    FILES_MISSING_STATUS: "Ray's sockets or logs were deleted from temp_dir, so no new task can run there",
+    ADDRESS_LOST_STATUS: "its machine no longer has the address that Ray uses, so other nodes cannot reach it",
+}
+"""The conditions in which a raylet runs, but is of no use until it is restarted."""
 
 
 def try_probe(nodes: RayNodes, node: RayNode) -> ProbeResponse | SageError:
@@ -95,6 +101,8 @@ def build_node_status(node: RayNode, probe: ProbeResponse | SageError, node_tabl
     row = node_table.by_id.get(raylet["node_id"]) if raylet else None
     ray_state = row["state"] if row else ""
     death_message = f"{node.name}: Ray gave it up: {row['state_message']}" if row and ray_state == "DEAD" else ""
+    damaged_parts = tuple(part for part in probe.get("damaged_parts", ()) if part in DESCRIPTION_BY_DAMAGED_PART)
+    warnings = (*(DESCRIPTION_BY_DAMAGED_PART[part] for part in damaged_parts), *probe.get("warnings", ()))
     return make_status(
         state=_determine_state(node.role, probe, ray_state),
         ray_state=ray_state,
@@ -109,8 +117,9 @@ def build_node_status(node: RayNode, probe: ProbeResponse | SageError, node_tabl
         deployed_release=probe["code"]["current"].partition("-")[2] if "code" in probe else "",
         load=probe["load"],
         free_bytes=probe["free_bytes"],
-        problem=_describe_missing_files(node, probe) or probe.get("ray_problem", death_message),
-        warnings=tuple(f"{node.name}: {warning}" for warning in probe.get("warnings", ())),
+        problem=_describe_unusable_raylet(node, probe) or probe.get("ray_problem", death_message),
+        warnings=tuple(f"{node.name}: {warning}" for warning in warnings),
+        damaged_parts=damaged_parts,
     )
 
 
@@ -146,13 +155,9 @@ def select_unknown_nodes(rows: Sequence[RayNodeInfo], statuses: Sequence[NodeSta
     return tuple(unknown_nodes)
 
 
-def _describe_missing_files(node: RayNode, probe: ProbeResponse) -> str:
-    if probe["health"] != FILES_MISSING_STATUS:
-        return ""
-    return (
-        f"{node.name}: Ray's sockets or logs were deleted from temp_dir, so no new task can run there; "
-        "'sage-cluster start' restarts it"
-    )
+def _describe_unusable_raylet(node: RayNode, probe: ProbeResponse) -> str:
+    problem = PROBLEM_BY_HEALTH.get(probe["health"])
+    return f"{node.name}: {problem}; 'sage-cluster start' restarts it" if problem else ""
 
 
 def _determine_state(role: str, probe: ProbeResponse, ray_state: str) -> NodeState:
@@ -160,7 +165,7 @@ def _determine_state(role: str, probe: ProbeResponse, ray_state: str) -> NodeSta
         return NodeState.STOPPED
     if not probe["raylet"] or (role == "head" and not probe["gcs_running"]):
         return NodeState.INCOMPLETE
-    if probe["health"] == FILES_MISSING_STATUS:
+    if probe["health"] in PROBLEM_BY_HEALTH:
         return NodeState.INCOMPLETE
     if probe["health"] == "hung":
         return NodeState.HUNG

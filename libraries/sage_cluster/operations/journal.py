@@ -48,6 +48,10 @@ class JournalEvent(TypedDict):
     operation: NotRequired[str]
     success: NotRequired[bool]
     stopped_at: NotRequired[float]
+    swings: NotRequired[int]
+    cause: NotRequired[str]
+    detail: NotRequired[str]
+    evidence: NotRequired[str]
 
 
 _EVENT_ADAPTER = TypeAdapter(JournalEvent)

@@ -12,6 +12,7 @@ from typing import Any
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import SageError
+from sage_cluster.supervision.causes import UNKNOWN_CAUSE
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.waiting import Deadline
 
@@ -23,9 +24,28 @@ ALERT_NAME_BY_EVENT = {
     "unhealthy": "unhealthy",
     "job failed": "job_failed",
     "job given up": "job_given_up",
+    "damaged": "damaged",
+    "restored": "restored",
+    "disk filling": "disk_filling",
+    "disk relieved": "disk_relieved",
 }
 """Maps journal event names to alert names."""
-EVENT_KEYS_SHOWN_IN_ALERTS = ("reason", "action", "seconds", "error", "tried", "job", "attempt")
+EVENT_KEYS_SHOWN_IN_ALERTS = (
+    "reason",
+    "action",
+    "seconds",
+    "error",
+    "tried",
+    "job",
+    "attempt",
+    "part",
+    "directory",
+    "swings",
+)
+CAUSE_KEYS = ("cause", "detail", "evidence")
+ALERTS_WITH_CAUSE = ("incident", "repaired", "repair_failed", "quarantined", "recovered")
+DIAGNOSIS_TIMEOUT_SECONDS = 1.0
+"""How long the alert about a lost node waits for its cause, which usually follows within milliseconds."""
 PENDING_ALERT_POLL_SECONDS = 0.5
 ALERT_DELAY_IN_HEARTBEATS = 3
 """The number of heartbeat intervals to wait after a manual operation before alerting about a lost node."""
@@ -49,6 +69,9 @@ class AlertDispatcher:
         self._incidents_awaiting_alert: dict[str, Event] = {}
         self._nodes_with_open_incident: set[str] = set()
         self._alert_delay_deadline = Deadline(0)
+        self._diagnosis_by_node: dict[str, Event] = {}
+        self._diagnosis_deadlines: dict[str, Deadline] = {}
+        self._nodes_under_repair: set[str] = set()
 
     def start(self) -> None:
         self._context.journal.observers.append(self._events.put)
@@ -75,21 +98,23 @@ class AlertDispatcher:
 
     def _handle_event(self, event: Event) -> None:
         node, state_or_event_name = event.get("node", ""), event.get("state") or event["event"]
+        if state_or_event_name == "running" and event.get("swings"):
+            return  # the incident of a flapping node stays open
         if (
-            state_or_event_name == "lost"
+            (state_or_event_name == "lost" or event.get("swings"))
             and node not in self._nodes_with_open_incident
             and node not in self._incidents_awaiting_alert
         ):
             if not self._incidents_awaiting_alert:
                 self._leadership.refresh_lease()
             self._incidents_awaiting_alert[node] = event
+            self._diagnosis_deadlines[node] = Deadline(DIAGNOSIS_TIMEOUT_SECONDS)
+        elif state_or_event_name == "diagnosed":
+            self._diagnosis_by_node[node] = event
         elif state_or_event_name == "repairing":
-            self._send_incident_alert(node)
-        elif state_or_event_name in ("running", "let go"):
-            self._incidents_awaiting_alert.pop(node, None)
-            if state_or_event_name == "running" and node in self._nodes_with_open_incident:
-                self._send_alert("recovered", event)
-            self._nodes_with_open_incident.discard(node)
+            self._nodes_under_repair.add(node)
+        elif state_or_event_name in ("running", "stable", "let go"):
+            self._end_incident(node, event, has_recovered=state_or_event_name != "let go")
         elif event["event"] in ALERT_NAME_BY_EVENT and (
             event.get("action") != "rejoin" or state_or_event_name == "repair failed"
         ):
@@ -98,14 +123,31 @@ class AlertDispatcher:
             if state_or_event_name == "quarantined":  # a health check quarantines a node without an incident
                 self._nodes_with_open_incident.add(node)
 
+    def _end_incident(self, node: str, event: Event, *, has_recovered: bool) -> None:
+        if node in self._nodes_under_repair:
+            self._send_incident_alert(node)
+        self._incidents_awaiting_alert.pop(node, None)
+        if has_recovered and node in self._nodes_with_open_incident:
+            self._send_alert("recovered", event)
+        self._nodes_with_open_incident.discard(node)
+        self._nodes_under_repair.discard(node)
+        self._diagnosis_by_node.pop(node, None)
+
     def _send_pending_incident_alerts(self) -> None:
+        ready_nodes = {
+            node
+            for node in self._incidents_awaiting_alert
+            if node in self._diagnosis_by_node or self._diagnosis_deadlines[node].has_expired()
+        }
+        for node in ready_nodes & self._nodes_under_repair:  # a repair has already read the shared state
+            self._send_incident_alert(node)
         leadership = self._leadership
         if leadership.other_operator_is_active or leadership.is_paused or not leadership.is_leader:
             self._alert_delay_deadline = Deadline(
                 ALERT_DELAY_IN_HEARTBEATS * self._context.config.load().recovery.heartbeat_interval
             )
         elif self._alert_delay_deadline.has_expired():
-            for node in self._incidents_awaiting_alert.keys() & self._context.membership.read_wanted_nodes():
+            for node in ready_nodes & self._context.membership.read_wanted_nodes():
                 self._send_incident_alert(node)
 
     def _send_incident_alert(self, node: str) -> None:
@@ -116,11 +158,15 @@ class AlertDispatcher:
     def _send_alert(self, alert_name: str, event: Event) -> None:
         alert_origin_fields = {"cluster": self._context.config.load().head.host, "supervisor": socket.gethostname()}
         details = {key: event[key] for key in EVENT_KEYS_SHOWN_IN_ALERTS if event.get(key)}
+        node = event.get("node", "")
+        if alert_name in ALERTS_WITH_CAUSE and node in self._nodes_with_open_incident:
+            diagnosis = self._diagnosis_by_node.get(node, {"cause": UNKNOWN_CAUSE})
+            details |= {key: diagnosis[key] for key in CAUSE_KEYS if diagnosis.get(key)}
         for receiver in self._receivers:
             receiver(
                 {
                     "event": alert_name,
-                    "node": event.get("node", ""),
+                    "node": node,
                     "time": event["time"],
                     **alert_origin_fields,
                     **details,

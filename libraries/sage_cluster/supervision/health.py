@@ -13,13 +13,16 @@ from typing import TypedDict, final
 
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.model import SupervisorView
-from sage_cluster.on_node.conditions import FILES_MISSING_STATUS
-from sage_cluster.on_node.protocol import Heartbeat, HeartbeatMessage, ProcessExitMessage
+from sage_cluster.on_node.conditions import ADDRESS_LOST_STATUS, FILES_MISSING_STATUS
+from sage_cluster.on_node.protocol import CauseReport, DiagnosisMessage, Heartbeat, HeartbeatMessage, ProcessExitMessage
 
 AGENT_HANG_TIMEOUT_MULTIPLIER = 5
+ADDRESS_LOSS_TIMEOUT_MULTIPLIER = 5
 MAX_BACKOFF_DOUBLINGS = 32
 REJOIN_TIMEOUT_SECONDS = 30.0  # how long a surviving worker may take to reconnect to a restarted head
 FAILURE_CONFIRMATION_SECONDS = 2.0  # how long Ray must disagree with a node's heartbeat before Ray is believed
+MIN_SWINGS_OF_FLAPPING = 3
+"""The number of relapses, each within ``stable_after`` of an unaided recovery, from which a node is flapping."""
 
 
 class Health(StrEnum):
@@ -50,7 +53,17 @@ class ConnectionStatus(TypedDict, total=False):
     watch_error: str  # an unexpected error
 
 
-NodeEvent = HeartbeatMessage | ProcessExitMessage | ConnectionStatus
+NodeEvent = HeartbeatMessage | ProcessExitMessage | DiagnosisMessage | ConnectionStatus
+
+
+@dataclass
+class DamagedPart:
+    """The history of one of a node's lesser servers that has failed. ``reason`` is empty while it works."""
+
+    reason: str = ""
+    restart_count: int = 0
+    next_restart_time: float = 0.0
+    restored_at: float = 0.0
 
 
 @dataclass
@@ -78,6 +91,21 @@ class NodeRecord:
     next_dashboard_restart_time: float = 0.0
     health_check_error: str = ""  # why the last health check failed
     is_quarantined_by_check: bool = False  # whether the health check caused the quarantine
+    address_lost_since: float | None = None
+    diagnosis: CauseReport | None = None  # the node's explanation of an exit, until it is recorded or outdated
+    awaits_diagnosis: bool = False  # whether such an explanation belongs to the open incident
+    cause: CauseReport | None = None  # the recorded cause of the open incident
+    parts: dict[str, DamagedPart] = field(default_factory=dict)
+    warning_by_filling_disk: dict[str, str] = field(default_factory=dict)
+    swings: int | None = None  # relapses in a row; None unless the node's last trouble is recent and passed unaided
+
+    @property
+    def is_flapping(self) -> bool:
+        return (self.swings or 0) >= MIN_SWINGS_OF_FLAPPING
+
+    def list_damaged_parts(self) -> list[str]:
+        """Return the names of the parts whose failure has been recorded, and that do not work yet."""
+        return [name for name, part in self.parts.items() if part.reason]
 
     def is_awaiting_first_heartbeat(self, now: float, settings: RecoveryConfig) -> bool:
         """Return whether the supervisor is still waiting for the node's first heartbeat.
@@ -88,9 +116,11 @@ class NodeRecord:
 
     @property
     def operator_view(self) -> SupervisorView:
-        """The node's state as shown to operators. A running node whose health check failed is shown as suspect."""
-        state = Health.SUSPECT if self.health_check_error and self.state is Health.RUNNING else self.state
-        return {"state": str(state), "reason": self.reason or self.health_check_error, "tried": self.repair_history}
+        """The node's state as shown to operators. A running node with a failed health check or part is suspect."""
+        problem = self.health_check_error or "; ".join(part.reason for part in self.parts.values() if part.reason)
+        state = Health.SUSPECT if problem and self.state is Health.RUNNING else self.state
+        reason = self.reason or problem or "; ".join(self.warning_by_filling_disk.values())
+        return {"state": str(state), "reason": reason, "tried": self.repair_history}
 
     def discard_heartbeat(self, now: float) -> None:
         """Clear the node's last heartbeat and ``unhealthy_since``, as if monitoring began at ``now``.
@@ -106,15 +136,26 @@ class NodeRecord:
         before the next heartbeat arrives.
         """
         self.attempts, self.dashboard_restart_count, self.next_repair_time, self.repair_history = 0, 0, 0.0, []
-        last_heartbeat, required_roles = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
+        last_heartbeat = self.heartbeat
         self.discard_heartbeat(now)
-        if last_heartbeat and required_roles <= set(last_heartbeat["running"]):
+        if last_heartbeat and self._shows_running_ray(last_heartbeat):
             self.heartbeat = last_heartbeat
+
+    def _shows_running_ray(self, heartbeat: Heartbeat) -> bool:
+        required_roles = {"raylet", "gcs"} if self.role == "head" else {"raylet"}
+        return required_roles.issubset(heartbeat.get("running", ()))
 
     def apply_event(self, event: NodeEvent, now: float) -> None:
         if "heartbeat" in event:
             self.heartbeat, self.last_heartbeat_time, self.contact_error = event["heartbeat"], now, ""
             self.oom_killed_roles.difference_update(self.heartbeat.get("running", ()))
+            has_lost_address = self.heartbeat.get("health") == ADDRESS_LOST_STATUS
+            self.address_lost_since = (self.address_lost_since or now) if has_lost_address else None
+            if self.diagnosis and self._shows_running_ray(self.heartbeat):
+                self.diagnosis = None
+        elif "diagnosis" in event:
+            if not self.diagnosis or event["diagnosis"]["cause"] == "reboot":  # the first exit causes the others
+                self.diagnosis = event["diagnosis"]
         elif "ended" in event:
             if event.get("after_oom_kill"):
                 self.oom_killed_roles.add(event["ended"])
@@ -129,11 +170,12 @@ class NodeRecord:
 
 @dataclass(frozen=True)
 class HealthVerdict:
-    """The result of assessing a node's health, including the repair that the node needs."""
+    """The result of assessing a node's health, including the repair that the node needs, and any evident cause."""
 
     state: Health
     reason: str = ""
     repair: RepairAction = RepairAction.NONE
+    cause: str = field(default="", compare=False)
 
 
 def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe first
@@ -159,7 +201,13 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
         # A raylet that is ending removes its sockets itself.
         if record.unhealthy_since is None or now - record.unhealthy_since < FAILURE_CONFIRMATION_SECONDS:
             return HealthVerdict(Health.SUSPECT, reason)
-        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
+        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE, "files deleted")
+    if record.address_lost_since is not None:
+        reason = "its machine no longer has the address that Ray uses"
+        # A DHCP client may drop an address for a moment. Heartbeats from that time arrive late, all at once.
+        if now - record.address_lost_since < ADDRESS_LOSS_TIMEOUT_MULTIPLIER * settings.hung_after:
+            return HealthVerdict(Health.SUSPECT, reason)
+        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE, "address changed")
     is_rejoining = now < record.rejoin_deadline
     suspended_roles = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
     if suspended_roles or heartbeat["health"] == "hung":
@@ -223,7 +271,7 @@ class NodeEventQueue:
 
     def put(self, record: NodeRecord, event: NodeEvent) -> None:
         self._queue.put((record, event))
-        if "ended" in event:
+        if _is_about_exit(event):
             self._process_ended.set()
 
     def wait_and_apply_events(self, records: Mapping[str, NodeRecord], timeout_seconds: float) -> set[str]:
@@ -239,8 +287,12 @@ class NodeEventQueue:
             record, event = self._queue.get()
             if records.get(record.name) is record:
                 record.apply_event(event, time.monotonic())
-                nodes_with_process_exits |= {record.name} if "ended" in event else set()
+                nodes_with_process_exits |= {record.name} if _is_about_exit(event) else set()
         return nodes_with_process_exits
+
+
+def _is_about_exit(event: NodeEvent) -> bool:
+    return "ended" in event or "diagnosis" in event
 
 
 def get_ray_node_states(head: NodeRecord | None, now: float, settings: RecoveryConfig) -> dict[str, str] | None:

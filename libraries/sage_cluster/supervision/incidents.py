@@ -18,12 +18,22 @@ def find_last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
     incidents: dict[str, Incident] = {}
     detection_time_by_node: dict[str, float] = {}
     earlier_incidents: dict[str, Incident] = {}
+    last_relapse_by_node: dict[str, JournalEvent] = {}
     for event in events:
         if event["event"] in ("supervisor started", "supervisor stopped"):
             incidents = {name: replace(entry, over=entry.over or event["time"]) for name, entry in incidents.items()}
         name = event.get("node", "")
         incident = incidents.get(name)
         is_unhealthy_observation = event["event"] == "observed" and event.get("state") in UNHEALTHY_STATES
+        if incident and incident.swings and event["event"] == "decided":
+            # A failure that needs a repair is an incident of its own, with its own times.
+            relapse = last_relapse_by_node.get(name, event)
+            incident = replace(incident, noticed=relapse["time"], swings=0)
+            detection_time_by_node[name] = relapse["monotonic"]
+        if event["event"] == "observed" and event.get("state") != "running":
+            last_relapse_by_node.setdefault(name, event)
+        elif event["event"] == "observed":
+            last_relapse_by_node.pop(name, None)
         if (is_unhealthy_observation or event["event"] == "quarantined") and (incident is None or incident.over):
             earlier_incidents |= {name: incident} if incident else {}
             incident = Incident(event.get("reason", ""), event["time"])
@@ -51,8 +61,15 @@ def _is_caused_by_stop(incident: Incident, event: JournalEvent) -> bool:
 
 def _update_incident(incident: Incident, event: JournalEvent, seconds_since_detection: float) -> Incident:
     event_time = event["time"]
+    if swings := event.get("swings"):
+        incident = replace(incident, swings=swings)
     match event["event"], event.get("state"):
-        case "observed", "running":
+        case "observed", "running" if swings:
+            pass
+        case "diagnosed", _:
+            cause, detail, evidence = event.get("cause", ""), event.get("detail", ""), event.get("evidence", "")
+            incident = replace(incident, cause=cause, detail=detail, evidence=evidence)
+        case ("observed", "running") | ("stable", _):
             incident = replace(
                 incident, over=event_time, seconds=incident.seconds if incident.repaired else seconds_since_detection
             )

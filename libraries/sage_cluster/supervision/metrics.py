@@ -26,6 +26,7 @@ NODE_COUNTER_SPECS_BY_ALERT = {
     "repaired": ("repairs", "Repairs that succeeded."),
     "repair_failed": ("failed_repairs", "Repairs that failed."),
     "quarantined": ("quarantines", "Times that a node was left to an operator."),
+    "damaged": ("damages", "Times that a log monitor, Ray Client server or jobs API failed."),
 }
 JOB_COUNTER_SPECS_BY_ALERT = {
     "job_failed": ("job_failures", "Failed attempts of a declared job."),
@@ -92,6 +93,13 @@ class MetricsExporter:
             for state in Health:
                 gauge.add_metric([node, state.value], node_status["state"] == state.value)
         yield gauge
+        disks = GaugeMetricFamily(
+            "sage_cluster_disk_used_ratio", "The used share of a disk that Ray writes to.", labels=["node", "directory"]
+        )
+        for record in self.node_records:
+            for directory, percent in (heartbeat.get("disks", {}) if (heartbeat := record.heartbeat) else {}).items():
+                disks.add_metric([record.name, directory], percent / 100)
+        yield disks
         yield from self._collect_releases()
         with self._lock:
             alert_counts = self._alert_counts.copy()

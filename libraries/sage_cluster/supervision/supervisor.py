@@ -23,6 +23,8 @@ from sage_cluster.model import SupervisorView
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.operations.operations import PREEMPT_TIMEOUT_SECONDS
 from sage_cluster.state.writing import is_file_missing
+from sage_cluster.supervision.causes import record_cause_from_node, record_cause_from_verdict
+from sage_cluster.supervision.damage import check_disks, check_parts
 from sage_cluster.supervision.health import (
     REJOIN_TIMEOUT_SECONDS,
     Health,
@@ -366,6 +368,8 @@ class Supervisor:
             if self._is_waiting_for_head(record, verdict, settings):
                 verdict = HealthVerdict(Health.RECOVERING, "it restarts with its head")
             self._update_node_health(record, verdict, now, settings)
+            record_cause_from_verdict(self._journal, record, verdict)
+            self._check_disks_and_parts(record, now, settings, is_head_down=is_head_down)
             if verdict.repair is RepairAction.DASHBOARD:
                 self._respawn_dashboard(record, now, settings)
             elif verdict.repair and record.state is not Health.QUARANTINED and now >= record.next_repair_time:
@@ -376,6 +380,8 @@ class Supervisor:
                 continue
             if not self._run_step_catching_errors(f"judging {record.name}", partial(assess_node, record)):
                 record.discard_heartbeat(now)  # so that the same events do not cause the error again
+        for record in records:
+            record_cause_from_node(self._journal, record)
         if not self._components.may_repair():
             return
         if self._config_error:
@@ -389,6 +395,16 @@ class Supervisor:
             )  # a head repair also restarts the workers
         elif due_repairs and not self._is_head_down():
             self._begin_repair(due_repairs, settings)
+
+    def _check_disks_and_parts(
+        self, record: NodeRecord, now: float, settings: RecoveryConfig, *, is_head_down: bool
+    ) -> None:
+        if not self._components.is_leader():  # each event would be reported twice
+            return
+        self._has_unpublished_changes |= check_disks(self._journal, record)
+        if record.state is Health.RUNNING and not is_head_down:  # a log monitor may end with the GCS
+            send_request = self._watchers[record.name].queue_request if self._components.may_repair() else None
+            self._has_unpublished_changes |= check_parts(self._journal, record, now, settings, send_request)
 
     def _update_health_check_quarantine(self, record: NodeRecord, now: float) -> None:
         """Quarantine a worker that fails its health check, and lift the quarantine once the worker is healthy."""
@@ -454,7 +470,14 @@ class Supervisor:
             if now - record.running_since >= settings.stable_after:
                 self._has_unpublished_changes |= bool(record.repair_history)
                 record.attempts, record.dashboard_restart_count, record.repair_history = 0, 0, []
+                if record.is_flapping:
+                    self._journal.record("stable", node=record.name)
+                record.swings = None
         else:
+            if verdict.state is Health.RECOVERING:  # it restarts with its head
+                record.swings = None
+            elif record.state is Health.RUNNING:
+                record.swings = 0 if record.swings is None else record.swings + 1
             record.running_since = None
             record.unhealthy_since = record.unhealthy_since or now
             if record.state is Health.QUARANTINED:
@@ -465,7 +488,8 @@ class Supervisor:
         has_changed, record.state, record.reason = record.state is not state, state, reason
         if has_changed:
             self._recovering_names.discard(record.name)
-            self._journal.record("observed", node=record.name, state=state.value, reason=reason)
+            flapping = {"swings": record.swings} if record.is_flapping else {}
+            self._journal.record("observed", node=record.name, state=state.value, reason=reason, **flapping)
             self._has_unpublished_changes = True
 
     def _publish_states(self) -> None:
@@ -491,6 +515,7 @@ class Supervisor:
                 )
                 continue
             record.attempts += 1
+            record.swings = None
             self._journal.record("decided", node=name, action=repair.value, reason=record.reason)
         if not due_repairs:
             return
@@ -515,6 +540,7 @@ class Supervisor:
         ):
             return
         record.dashboard_restart_count += 1
+        record.swings = None
         if record.dashboard_restart_count > settings.attempts:
             self._journal.record(
                 "given up", node=record.name, action=RepairAction.DASHBOARD.value, reason=record.reason

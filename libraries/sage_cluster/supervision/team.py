@@ -85,6 +85,9 @@ class SupervisorComponents:
     def on_repair_deferred(self) -> None:
         self._leadership.refresh_lease_soon()
 
+    def is_leader(self) -> bool:
+        return self._leadership.is_leader
+
     def may_repair(self) -> bool:
         return self._are_repairs_enabled and self._leadership.is_leader and not self._leadership.is_paused
 

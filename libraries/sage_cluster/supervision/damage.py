@@ -1,0 +1,73 @@
+"""Reports the damaged parts and filling disks of a node that otherwise runs, and has those parts restarted.
+
+Neither changes the node's state, so declared work is still restored and retried.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from sage_cluster.config.schema import RecoveryConfig
+from sage_cluster.on_node.conditions import FILLING_DISK_PERCENT
+from sage_cluster.on_node.damage import DESCRIPTION_BY_DAMAGED_PART
+from sage_cluster.on_node.watch import RESTART_REQUEST_PREFIX
+from sage_cluster.operations.journal import Journal
+from sage_cluster.supervision.health import DamagedPart, NodeRecord, compute_backoff_seconds
+
+RELIEVED_DISK_PERCENT = 85
+"""The level below which a filling disk counts as relieved. The gap keeps one disk from raising many events."""
+MIN_RESTART_INTERVAL_SECONDS = 15.0
+"""The time that a node gets to restart a part, and to report that the part works again."""
+
+
+def check_disks(journal: Journal, record: NodeRecord) -> bool:
+    """Record each disk that has begun or ceased to fill up. Return whether the node's warnings have changed."""
+    previous_warnings = dict(record.warning_by_filling_disk)
+    for directory, percent in (record.heartbeat.get("disks", {}) if record.heartbeat else {}).items():
+        was_filling = directory in previous_warnings
+        if percent >= (RELIEVED_DISK_PERCENT if was_filling else FILLING_DISK_PERCENT):
+            record.warning_by_filling_disk[directory] = reason = f"the disk of {directory} is {percent} % full"
+            if not was_filling:
+                journal.record("disk filling", node=record.name, directory=directory, reason=reason)
+        elif was_filling:
+            del record.warning_by_filling_disk[directory]
+            journal.record("disk relieved", node=record.name, directory=directory)
+    return record.warning_by_filling_disk != previous_warnings
+
+
+def check_parts(
+    journal: Journal,
+    record: NodeRecord,
+    now: float,
+    settings: RecoveryConfig,
+    send_request: Callable[[str], None] | None,
+) -> bool:
+    """Record the parts of a running node that have failed or are back, and return whether that changed.
+
+    ``send_request`` passes a request to the node's watch. It is None while repairs are paused.
+    """
+    if not record.heartbeat or (reported_parts := record.heartbeat.get("damaged_parts")) is None:
+        return False
+    previous_parts = record.list_damaged_parts()
+    for name, reason in DESCRIPTION_BY_DAMAGED_PART.items():
+        if name not in reported_parts:
+            if name in previous_parts:
+                record.parts[name].reason, record.parts[name].restored_at = "", now
+                journal.record("restored", node=record.name, part=name)
+            continue
+        part = record.parts.setdefault(name, DamagedPart())
+        if not part.reason:
+            if now - part.restored_at >= settings.stable_after:
+                part.restart_count = 0
+            part.reason = reason
+            journal.record("damaged", node=record.name, part=name, reason=reason)
+        if send_request and now >= part.next_restart_time and part.restart_count <= settings.attempts:
+            part.restart_count += 1
+            if part.restart_count > settings.attempts:
+                journal.record("given up", node=record.name, action=name, reason=reason)
+                continue
+            wait_seconds = max(MIN_RESTART_INTERVAL_SECONDS, compute_backoff_seconds(part.restart_count, settings))
+            part.next_restart_time = now + wait_seconds
+            send_request(f"{RESTART_REQUEST_PREFIX}{name}")
+            journal.record("restarting", node=record.name, part=name)
+    return record.list_damaged_parts() != previous_parts
