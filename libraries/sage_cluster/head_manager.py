@@ -151,15 +151,16 @@ class HeadManager:
         self._nodes.download_token_if_missing(head)
         return read_token(Path(head.auth_token_path)) if head.auth_token_path else ""
 
-    def log(self, name: str = "gcs_server.out", lines: int = 100, containing: str = "") -> str:
-        """Return the last lines of a log file from the head's latest Ray session.
+    def log(
+        self, name: str = "gcs_server.out", lines: int = 100, containing: str = "", *, previous: bool = False
+    ) -> str:
+        """Return the last lines of a log file from the head's latest Ray session, or the ``previous`` one that ended.
 
         If ``containing`` is given, only lines with that text are returned. If the log does not exist, raises a
         NodeError that lists the available logs.
         """
-        return self._nodes.read_log(get_head_node(self._config.load()), name, lines, containing)["text"].removesuffix(
-            "\n"
-        )
+        head = get_head_node(self._config.load())
+        return self._nodes.read_log(head, name, lines, containing, previous=previous)["text"].removesuffix("\n")
 
     def follow_log(
         self,

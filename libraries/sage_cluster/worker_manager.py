@@ -285,11 +285,12 @@ class WorkerManager:
         self._context.journal.record("simulated failure", node=node.name, raylet=pid)
         return pid
 
-    def log(self, worker: str, name: str = "raylet.out", lines: int = 100, containing: str = "") -> str:
+    def log(
+        self, worker: str, name: str = "raylet.out", lines: int = 100, containing: str = "", *, previous: bool = False
+    ) -> str:
         """Return the last lines of a worker's log file. See `HeadManager.log` for the options."""
-        return self._nodes.read_log(self._select_workers([worker])[0], name, lines, containing)["text"].removesuffix(
-            "\n"
-        )
+        node = self._select_workers([worker])[0]
+        return self._nodes.read_log(node, name, lines, containing, previous=previous)["text"].removesuffix("\n")
 
     def follow_log(
         self,

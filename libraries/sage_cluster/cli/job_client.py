@@ -57,6 +57,9 @@ class JobClient:
         job: dict[str, Any] | None = json.loads(self._request("GET", f"jobs/{quote(name or ' ', safe='')}") or "null")
         return job
 
+    def is_pending(self, name: str) -> bool:
+        return (self.fetch_job(name) or {}).get("status") == "PENDING"
+
     def read_job_output(self, name: str, line_count: int = -1) -> str:
         """Return a job's output, or its last lines, from its log file.
 
@@ -67,6 +70,10 @@ class JobClient:
         query = urlencode({"node_id": node_id, "filename": f"job-driver-{name}.log", "lines": line_count})
         data = self._request("GET", f"v0/logs/file?{query}") or b""
         return data.decode(errors="replace").replace("\r\n", "\n").replace("\r", "\n")
+
+    def delete_job(self, submission_id: str) -> None:
+        """Delete Ray's record of an ended job."""
+        self._request("DELETE", f"jobs/{quote(submission_id, safe='')}")
 
     def stream_job_output(self, name: str, on_output: Callable[[str], None], is_running: Callable[[], bool]) -> bool:
         """Pass a job's output to ``on_output`` as it arrives. Return False if the stream broke off.

@@ -65,7 +65,10 @@ class JobFollower:
             is_complete = self._client.stream_job_output(self._id, self._make_printer(), self._is_running)
             job = self._fetch_job()
             if job["status"] not in EXIT_STATUS_AND_TEXT_BY_STATE:
-                time.sleep(POLL_SECONDS)
+                start_time = time.monotonic()
+                if is_complete:  # Ray ends the stream at a byte that is not UTF-8
+                    self._print_rest()
+                time.sleep(max(POLL_SECONDS, time.monotonic() - start_time))  # a long log is read less often
             elif is_complete or had_ended:
                 if not self._print_rest() and not is_complete:
                     click.secho("the end of the job's output may be missing", fg="yellow", err=True)
@@ -76,7 +79,7 @@ class JobFollower:
         return job
 
     def _print_rest(self) -> bool:
-        """Print what the streams have missed of an ended job's output. Return False if its log cannot be read."""
+        """Print what the streams have missed of the job's output. Return False if its log cannot be read."""
         try:
             if not (last_lines := self._client.read_job_output(self._id, COMPARED_LINE_COUNT)):
                 return False
@@ -93,7 +96,7 @@ class JobFollower:
         def print_new_text(text: str) -> None:
             nonlocal received_length
             new_text = text[max(0, self._printed_length - received_length) :]
-            click.echo(new_text, nl=False, color=True)
+            click.echo(new_text.replace("\0", ""), nl=False, color=True)  # a pruned log begins with a hole
             self._printed_tail = (self._printed_tail + new_text)[-MAX_TAIL_LENGTH:]
             received_length += len(text)
             self._printed_length = max(self._printed_length, received_length)

@@ -24,16 +24,22 @@ DEFAULT_LOG_BY_ROLE = {"head": "gcs_server.out", "worker": "raylet.out"}
 @click.option("--lines", "-n", type=click.IntRange(min=1), default=100, show_default=True, help="Lines per node.")
 @click.option("--grep", metavar="TEXT", default="", help="Show only lines that contain TEXT.")
 @click.option("--follow", "-f", is_flag=True, help="Follow the logs as they grow.")
+@click.option("--previous", "-p", is_flag=True, help="Show the last run of Ray that has ended, as after a repair.")
 @click.pass_obj
-def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: int, grep: str, follow: bool) -> None:
+def logs(
+    call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: int, grep: str, follow: bool, previous: bool
+) -> None:
     """Show the last lines of a Ray log on all nodes, or on those named.
 
     \b
     Examples:
       sage-cluster logs worker-1
+      sage-cluster logs worker-1 --previous
       sage-cluster logs --follow --grep ERROR
       sage-cluster logs head --log dashboard.log
     """
+    if follow and previous:
+        raise click.UsageError("--previous shows a run that has ended, so it cannot be followed; leave out --follow")
     selected_nodes = [call.get_node(name) for name in nodes] or list(call.get_nodes().values())
     node_name_width = max(len(node.name) for node in selected_nodes) if len(selected_nodes) > 1 else 0
     readers = [
@@ -55,7 +61,7 @@ def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: in
 
             max_connections = manager.config.load().ssh.max_connections
             for reader, last_lines in map_in_parallel(
-                readers, lambda reader: reader.read_last_lines(manager, lines), max_connections
+                readers, lambda reader: reader.read_last_lines(manager, lines, previous=previous), max_connections
             ):
                 if isinstance(last_lines, SageError):  # if a node has failed, the other nodes' logs still matter
                     reader.report_failure(last_lines)
@@ -87,10 +93,10 @@ class _LogReader:
         if matching_lines := [f"{self._prefix}{line}" for line in lines if self._search_text in line]:
             click.echo("\n".join(matching_lines))
 
-    def read_last_lines(self, manager: ClusterManager, line_count: int) -> str:
+    def read_last_lines(self, manager: ClusterManager, line_count: int, *, previous: bool) -> str:
         if self._node.role == "head":
-            return manager.head.log(self._log_name, line_count, self._search_text)
-        return manager.workers.log(self._node.name, self._log_name, line_count, self._search_text)
+            return manager.head.log(self._log_name, line_count, self._search_text, previous=previous)
+        return manager.workers.log(self._node.name, self._log_name, line_count, self._search_text, previous=previous)
 
     def follow_log(self, manager: ClusterManager, line_count: int) -> None:
         """Print the end of the log, then keep printing new lines.

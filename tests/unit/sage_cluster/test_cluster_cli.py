@@ -365,7 +365,7 @@ def test_a_node_that_is_lost_while_its_log_is_followed_is_reported(
 
 
 def test_a_node_that_is_lost_hides_the_log_of_no_other(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def read(_: WorkerManager, worker: str, *__: object) -> str:
+    def read(_: WorkerManager, worker: str, *__: object, **___: object) -> str:
         if worker == "a":
             raise ConnectionLostError("it does not answer", where=worker)
         return f"the log of {worker}"
