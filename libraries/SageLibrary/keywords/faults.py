@@ -21,6 +21,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.not_checked import record_not_checked
+from SageLibrary.steps.causes import assert_causes_fit_fault
 from SageLibrary.steps.dependencies import restore_dependencies
 from SageLibrary.steps.faults import (
     FaultOptions,
@@ -88,9 +89,10 @@ class FaultKeywords(Component):
         """Injects a fault, heals it after ``lasting``, and expects the supervisor to repair the cluster.
 
         ``noticed`` is the time limit for detecting the fault. ``repaired`` is the time limit for all nodes to run again
-        after the fault ends. Fails if a limit is exceeded or nothing is repaired. Each repaired node must have a new
-        raylet, unless only its dashboard was repaired. It must then pass `Repaired Node Should Run A Task`, which does
-        not count towards the limits. Without a supervisor, only the ``repaired`` time limit and the task are checked.
+        after the fault ends. Fails if a limit is exceeded, nothing is repaired, or an incident gets a wrong cause. Each
+        repaired node must have a new raylet, unless only its dashboard was repaired. It must then pass
+        `Repaired Node Should Run A Task`, which does not count towards the limits. Without a supervisor, only the
+        ``repaired`` time limit and the task are checked.
 
         The duration ``lasting`` is counted from the moment when the fault takes full effect, for example once the disk
         has filled up. The same applies to the other keywords that inject a fault for a given time.
@@ -363,6 +365,7 @@ class FaultKeywords(Component):
         fault_end_time = time.monotonic() if duration else start_time
         await_healthy(self.context, recovery_timeout)
         self._check_incidents_reported(kind, start_time)
+        assert_causes_fit_fault(kind, fault.targets, self.events("diagnosed", since=start_time))
         logger.info(
             f"'{kind.value}' on {', '.join(fault.targets)}: noticed after {first_alarm_time - start_time:.2f} s, "
             f"everything ran {time.monotonic() - fault_end_time:.1f} s after {'its end' if duration else 'it'}"
@@ -379,7 +382,7 @@ class FaultKeywords(Component):
         nodes_without_incident = [
             name
             for name, alarm_time in first_alarm_time_by_node.items()
-            if name not in incidents or incidents[name].noticed < alarm_time
+            if name not in incidents or (incidents[name].noticed < alarm_time and not incidents[name].swings)
         ]
         if nodes_without_incident:
             raise AssertionError(

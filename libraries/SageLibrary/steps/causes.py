@@ -1,0 +1,35 @@
+"""Compares the causes that the supervisor names with the fault that the lab injected."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from sage_cluster.operations.journal import JournalEvent
+from sage_lab.faults import FaultKind
+from SageLibrary.waiting import format_for_message
+
+RAYS_OWN_CAUSES = ("ray error", "agent died")
+"""The causes of a raylet that ends by itself, which almost any fault can bring about."""
+CAUSES_BY_FAULT = {
+    **dict.fromkeys(("raylet killed", "raylet crash loop", "gcs killed"), ()),
+    **dict.fromkeys(("power cut", "lost for good", "head lost", "reset", "kernel panic"), ("reboot",)),
+    **dict.fromkeys(("reboot", "evicted"), ("reboot", "terminated")),
+    "raylet terminated": ("terminated",),
+    "temp dir emptied": ("files deleted", *RAYS_OWN_CAUSES),
+    "memory hog": ("out of memory", *RAYS_OWN_CAUSES),
+    "disk full": ("disk full", *RAYS_OWN_CAUSES),
+    "disk failed": ("files deleted", *RAYS_OWN_CAUSES),
+    "interface down": ("address changed", *RAYS_OWN_CAUSES),
+}
+"""The true causes of an incident on a fault's target. "unknown" is never wrong."""
+
+
+def assert_causes_fit_fault(kind: FaultKind, targets: Collection[str], diagnoses: Iterable[JournalEvent]) -> None:
+    """Raise AssertionError if the last of a node's ``diagnoses`` names a cause that the fault cannot have."""
+    for node, cause in {event["node"]: event["cause"] for event in diagnoses}.items():
+        true_causes = CAUSES_BY_FAULT.get(kind.value, RAYS_OWN_CAUSES) if node in targets else RAYS_OWN_CAUSES
+        if cause not in (allowed_causes := [*true_causes, "unknown"]):
+            raise AssertionError(
+                f"the cause of {node}'s incident after '{kind.value}' was '{cause}', "
+                f"should be one of {format_for_message(allowed_causes)}"
+            )

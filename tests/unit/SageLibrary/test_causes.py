@@ -1,0 +1,24 @@
+"""A row fails if the supervisor names a cause that its fault cannot have."""
+
+import pytest
+
+from sage_lab.faults import FaultKind
+from SageLibrary.steps.causes import CAUSES_BY_FAULT, assert_causes_fit_fault
+
+
+def check(fault, node, *causes):
+    assert_causes_fit_fault(FaultKind(fault), ["a"], [{"node": node, "cause": cause} for cause in causes])
+
+
+@pytest.mark.parametrize(
+    ("fault", "node", "cause"),
+    [("raylet killed", "a", "ray error"), ("isolated", "a", "reboot"), ("power cut", "b", "reboot")],
+)
+def test_only_a_wrong_last_cause_fails(fault, node, cause):
+    check(fault, node, cause, "unknown")
+    with pytest.raises(AssertionError, match=f"was '{cause}'"):
+        check(fault, node, "unknown", cause)
+
+
+def test_the_table_names_real_faults():
+    assert set(CAUSES_BY_FAULT) <= {kind.value for kind in FaultKind}
