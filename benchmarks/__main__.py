@@ -33,6 +33,7 @@ from benchmarks.command_starts import measure_cli_startup
 from benchmarks.controller.campaign import run_fault_rounds
 from benchmarks.errors import BenchmarkError
 from benchmarks.full_machines import MACHINE_COUNTS, measure_machine_boots
+from benchmarks.many_logs import measure_many_logs
 from benchmarks.other_checkout import compare_with_checkout
 from benchmarks.power_on import measure_power_cut_recovery
 from benchmarks.repair import measure_repair
@@ -125,6 +126,14 @@ def repair_command(lab: str, repeat: int, against: Path | None) -> None:
 def status_command(lab: str, workers: int, repeat: int) -> None:
     """Time status queries on a running cluster."""
     _print_json(status.measure_status(lab, workers, repeat))
+
+
+@main.command("many-logs")
+@lab_option
+@repeat_option
+def many_logs_command(lab: str, repeat: int) -> None:
+    """Compare `status` and a repair on a clean node and on one with 150,000 log files."""
+    _print_json(measure_many_logs(lab, repeat))
 
 
 @main.command("fanout")

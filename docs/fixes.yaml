@@ -22,6 +22,8 @@ fix:
   "… is not a runtime environment; write keys such as 'env_vars:'": Make the file a YAML mapping.
   "… '…' cannot be uploaded; name a directory, an archive or a URI": Correct the path, which is relative to the current directory.
   "--rollback cannot be combined with --project or --dry-run": Leave out --project and --dry-run.
+  "--previous shows a run that has ended, so it cannot be followed; leave out --follow": Give only one of them.
+  "name the jobs to delete or give --older-than, but not both": See the names with `sage-cluster job list`.
   "suites and histories cannot be checked in one command": Run the command once for each.
   "--all and --name are mutually exclusive": Give only one of them.
   "nothing matches '…'; 'sage-lab vocabulary' shows all": Search with fewer or other words.

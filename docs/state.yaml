@@ -25,7 +25,11 @@ events:
     A repair ended; `kept` means that a worker outlived its head's repair. `action` can also be `rejoin`, for the workers
     of a repaired head, or `restore`, for background tasks such as restoring declared work.
   storage given up: The head failed to recover, and starts without its stored GCS tables.
-  given up: The dashboard has used up its restarts.
+  diagnosed: The [cause](uptime.md#causes) of the node's open incident. A later event of the same incident corrects it.
+  stable: A [flapping](uptime.md#flapping) node has run for `recovery.stable_after`, which ends its incident.
+  damaged, restarting, restored: A [part](uptime.md#damaged-nodes) of a running node has failed, is being restarted, or works again.
+  disk filling, disk relieved: A [disk](uptime.md#disks) has reached 90 %, or is below 85 % again.
+  given up: The dashboard or a damaged part has used up its restarts.
   quarantined: A node has used up its repairs, or fails its health check.
   unhealthy: A node fails its health check, but is not drained.
   drained, drain failed: The outcome of draining a worker that fails its health check.
@@ -49,6 +53,7 @@ controller:
 session:
   <authentication:TOKEN_FILE_NAME>: Ray's token, with a link in `temp_dir`
   <gcs_storage:STORAGE_DIR_NAME>/: the head's GCS tables, with `recovery.keep_workers`
+  <run_record:RUN_RECORD_FILE>: the raylet's boot, spill directories and the commands of its lesser servers
   <sessions:DASHBOARD_COMMAND_FILE>: the command and environment for restarting the dashboard
 
 cluster:
