@@ -72,6 +72,7 @@ class AlertDispatcher:
         self._diagnosis_by_node: dict[str, Event] = {}
         self._diagnosis_deadlines: dict[str, Deadline] = {}
         self._nodes_under_repair: set[str] = set()
+        self._quarantines_awaiting_alert: dict[str, Event] = {}
 
     def start(self) -> None:
         self._context.journal.observers.append(self._events.put)
@@ -113,6 +114,9 @@ class AlertDispatcher:
             self._diagnosis_by_node[node] = event
         elif state_or_event_name == "repairing":
             self._nodes_under_repair.add(node)
+        elif event["event"] == "quarantined" and node in self._incidents_awaiting_alert:
+            self._nodes_under_repair.add(node)
+            self._quarantines_awaiting_alert[node] = event  # it waits for the cause too
         elif state_or_event_name in ("running", "stable", "let go"):
             self._end_incident(node, event, has_recovered=state_or_event_name != "let go")
         elif event["event"] in ALERT_NAME_BY_EVENT and (
@@ -154,6 +158,8 @@ class AlertDispatcher:
         if event := self._incidents_awaiting_alert.pop(node, None):
             self._nodes_with_open_incident.add(node)
             self._send_alert("incident", event)
+        if event := self._quarantines_awaiting_alert.pop(node, None):
+            self._send_alert("quarantined", event)
 
     def _send_alert(self, alert_name: str, event: Event) -> None:
         alert_origin_fields = {"cluster": self._context.config.load().head.host, "supervisor": socket.gethostname()}

@@ -25,6 +25,7 @@ TEMPLATE_BY_JOURNAL_EVENT = {
     "observed": "is {state}",
     "decided": "to be repaired by {action}",
     "repairing": "repair begins: {action}",
+    "diagnosed": "has the cause: {cause}",
     "begin": "{operation} begins",
     "end": "{operation} has ended",
     "interrupted": "{operation} was interrupted",
@@ -180,7 +181,7 @@ def _is_process_running(pid: int, expected_start_time: float) -> bool:
 
 def _format_event(event: JournalEvent) -> str:
     """Format an event from the cluster's journal as a readable message."""
-    details = {key: event.get(key, "") for key in ("operation", "action", "state", "reason", "error")}
+    details = {key: event.get(key, "") for key in ("operation", "action", "state", "reason", "error", "cause")}
     text = TEMPLATE_BY_JOURNAL_EVENT.get(event["event"], f"{event['event']} {{operation}} {{action}} {{state}}").format(
         **details
     )

@@ -73,7 +73,9 @@ def test_a_killed_raylet_is_noticed_at_once_and_started_again(lab: Lab, supervis
     wait_for(lambda: "running" in kinds(events(supervised, since, "worker-1")), True, 60)
     wait_until_all_run(supervised, 40)
     found = events(supervised, since, "worker-1")
-    assert kinds(found) == ["lost", "decided", "recovering", "repairing", "repaired", "running"]
+    steps = kinds(found)
+    steps.remove("diagnosed")  # it does not hold up the repair, so its place varies
+    assert steps == ["lost", "decided", "recovering", "repairing", "repaired", "running"]
     assert found[0]["reason"] == "its raylet ended"
 
 

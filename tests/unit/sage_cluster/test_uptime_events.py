@@ -86,6 +86,13 @@ def test_the_repair_is_decided_before_the_cause_is_known_and_the_alert_has_it(no
     )
 
 
+def test_the_alert_of_a_quarantine_has_the_cause_of_the_last_crash(node):
+    node.record.attempts = 2
+    node.send({"ended": "raylet"})
+    node.diagnose("ray error")
+    assert (node.alert_names, node.alerts[-1]["cause"]) == (["incident", "quarantined"], "ray error")
+
+
 @pytest.mark.parametrize("is_orderly", [False, True])
 def test_a_reboot_is_named_once_the_node_is_back(node, is_orderly):
     if is_orderly:
