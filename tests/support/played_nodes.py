@@ -78,7 +78,7 @@ class Nodes:
         self.running.remove(node.name)
         return 7
 
-    def read_log(self, node: RayNode, *_: Any) -> dict[str, str]:
+    def read_log(self, node: RayNode, *_: Any, **__: Any) -> dict[str, str]:
         return {"text": f"log of {node.name}"}
 
     def view(self, *_: Any, **__: Any) -> dict[str, Any]:
