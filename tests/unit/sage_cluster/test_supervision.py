@@ -55,9 +55,12 @@ def test_one_that_had_to_be_killed_by_its_end_is_not_missed(config_path: Path, m
         "with Lock(Path(sys.argv[1])).hold_exclusively('supervise'): signal.pause()"
     )
     lock = StatePaths.for_config(config_path).supervisor_lock
-    with subprocess.Popen([sys.executable, "-c", program, str(lock)]):
-        wait_for(supervision.is_running, True)
-        assert supervision.end() is True
+    with subprocess.Popen([sys.executable, "-c", program, str(lock)]) as holder:
+        try:
+            wait_for(supervision.is_running, True)
+            assert supervision.end() is True
+        finally:
+            holder.kill()
     assert supervision.died() == 0
 
 
