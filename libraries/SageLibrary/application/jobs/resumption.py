@@ -26,7 +26,8 @@ RESUME_PHRASE = "resume"
 MAX_DESCRIBED_RESTARTS = 3
 LOAD_CHECKPOINT_ADVICE = (
     "load the checkpoint when the training function starts, with ray.train.get_checkpoint() or "
-    "ray.tune.get_checkpoint() (in a Trainable class, load_checkpoint), and continue after the saved epoch"
+    "ray.tune.get_checkpoint() (in a Trainable class, load_checkpoint), and continue after the saved epoch. "
+    "If it is loaded already, restore the reported epoch or step from it too"
 )
 SAVE_CHECKPOINT_ADVICE = (
     "the job saves no checkpoint with Ray while it trains, so Ray can only restart it from zero: "
