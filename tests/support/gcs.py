@@ -15,6 +15,8 @@ def serving_gcs():
         reply=gcs_service_pb2.GetAllNodeInfoReply(), authorization=None, accepts_drain=True, unregistered=[], drained=[]
     )
 
+    state.draining = gcs_service_pb2.GetDrainingNodesReply()
+
     def require_token(context):
         if dict(context.invocation_metadata()).get("authorization") != state.authorization:
             context.abort(grpc.StatusCode.UNAUTHENTICATED, "wrong token")
@@ -28,6 +30,10 @@ def serving_gcs():
             state.unregistered.append(request)
             return gcs_service_pb2.UnregisterNodeReply()
 
+    class Resources(gcs_service_pb2_grpc.NodeResourceInfoGcsServiceServicer):
+        def GetDrainingNodes(self, request, context):  # noqa: N802
+            return state.draining
+
     class Autoscaler(autoscaler_pb2_grpc.AutoscalerStateServiceServicer):
         def DrainNode(self, request, context):  # noqa: N802
             require_token(context)
@@ -37,6 +43,7 @@ def serving_gcs():
     with ThreadPoolExecutor(1) as executor:
         server = grpc.server(executor)
         gcs_service_pb2_grpc.add_NodeInfoGcsServiceServicer_to_server(Nodes(), server)
+        gcs_service_pb2_grpc.add_NodeResourceInfoGcsServiceServicer_to_server(Resources(), server)
         autoscaler_pb2_grpc.add_AutoscalerStateServiceServicer_to_server(Autoscaler(), server)
         state.port = server.add_insecure_port("127.0.0.1:0")
         server.start()

@@ -6,6 +6,7 @@ TLS. If one fails, the caller falls back on Ray's own client.
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.grpc_call import ProtobufMessage, call_unary_method, encode_field
@@ -22,7 +23,8 @@ NODE_ID_FIELD, NODE_ADDRESS_FIELD, NODE_STATE_FIELD, NODE_RESOURCES_FIELD, NODE_
     12,
     29,
 )
-DEATH_REASON_UNEXPECTED = 2
+DEATH_REASON_UNEXPECTED, DEATH_REASON_PREEMPTED = 2, 3
+DRAINING_NODES_RPC_PATH = "/ray.rpc.NodeResourceInfoGcsService/GetDrainingNodes"
 DRAIN_NODE_RPC_PATH = "/ray.rpc.autoscaler.AutoscalerStateService/DrainNode"
 DRAIN_REASON_PREEMPTION = 2
 DRAIN_MESSAGE = "removed by sage-cluster"
@@ -38,8 +40,18 @@ def list_nodes(address: str, port: int, timeout: float, token: str) -> list[RayN
 
 
 def unregister_node(address: str, port: int, timeout: float, token: str, *, node_id: str, reason: str) -> None:
-    """Tell the GCS that a raylet has died. Raises OSError or ValueError if the call fails."""
-    death_info = encode_field(1, DEATH_REASON_UNEXPECTED) + encode_field(2, reason.encode())
+    """Tell the GCS that a raylet has died. Raises OSError or ValueError if the call fails.
+
+    A node whose drain has reached its deadline counts as preempted, as it does if Ray notices the death itself. Tune,
+    Train and Ray's retries do not count a preemption as a failure.
+    """
+    draining_nodes = ProtobufMessage(call_unary_method(address, port, DRAINING_NODES_RPC_PATH, b"", timeout, token))
+    is_preempted = any(
+        node.get_bytes(1).hex() == node_id and 0 < node.get_integer(2) <= time.time() * 1000
+        for node in draining_nodes.get_messages(2)
+    )
+    death_reason = DEATH_REASON_PREEMPTED if is_preempted else DEATH_REASON_UNEXPECTED
+    death_info = encode_field(1, death_reason) + encode_field(2, reason.encode())
     _call_node_info_service(
         address,
         port,

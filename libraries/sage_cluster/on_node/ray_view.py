@@ -60,12 +60,17 @@ if not accepted:
 """
 RAYLET_DEATH_MESSAGE = "sage-cluster found that it had ended"
 UNREGISTER_NODES_PROGRAM = f"""
-import sys
+import sys, time
 from ray._private.gcs_utils import create_gcs_channel
 from ray.core.generated import common_pb2, gcs_service_pb2, gcs_service_pb2_grpc
-nodes = gcs_service_pb2_grpc.NodeInfoGcsServiceStub(create_gcs_channel(sys.argv[1]))
-why = common_pb2.NodeDeathInfo(reason="UNEXPECTED_TERMINATION", reason_message="{RAYLET_DEATH_MESSAGE}")
+channel = create_gcs_channel(sys.argv[1])
+nodes = gcs_service_pb2_grpc.NodeInfoGcsServiceStub(channel)
+draining = gcs_service_pb2_grpc.NodeResourceInfoGcsServiceStub(channel).GetDrainingNodes(
+    gcs_service_pb2.GetDrainingNodesRequest(), timeout=float(sys.argv[2])).draining_nodes
+preempted = [node.node_id.hex() for node in draining if 0 < node.draining_deadline_timestamp_ms <= time.time() * 1000]
 for node_id in sys.argv[3:]:
+    reason = "AUTOSCALER_DRAIN_PREEMPTED" if node_id in preempted else "UNEXPECTED_TERMINATION"
+    why = common_pb2.NodeDeathInfo(reason=reason, reason_message="{RAYLET_DEATH_MESSAGE}")
     ended = gcs_service_pb2.UnregisterNodeRequest(node_id=bytes.fromhex(node_id), node_death_info=why)
     nodes.UnregisterNode(ended, timeout=float(sys.argv[2]))
 """

@@ -1,6 +1,7 @@
 """Direct calls to the GCS, against a server of the grpc library that speaks Ray's own message types."""
 
 import socket
+import sys
 import time
 
 import pytest
@@ -104,6 +105,22 @@ def test_ended_raylets_are_unregistered(gcs, tmp_path):
     assert gcs.unregistered[0].node_death_info == common_pb2.NodeDeathInfo(
         reason="UNEXPECTED_TERMINATION", reason_message="sage-cluster found that it had ended"
     )
+
+
+@pytest.mark.parametrize("uses_rays_client", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_only_a_node_past_its_drains_deadline_is_reported_as_preempted(gcs, tmp_path, monkeypatch, uses_rays_client):
+    def refuse(*_, **__):
+        raise ConnectionResetError
+
+    settings = spec(gcs.port, tmp_path)
+    if uses_rays_client:
+        monkeypatch.setattr("sage_cluster.on_node.ray_view.unregister_node", refuse)
+        settings["python_path"] = sys.executable
+    for node_id, deadline in {b"\x0a": time.time() - 1, b"\x0b": time.time() + 600, b"\x0c": 0}.items():
+        gcs.draining.draining_nodes.add(node_id=node_id, draining_deadline_timestamp_ms=int(1000 * deadline))
+    report_dead_raylets(settings, ["0a", "0b", "0c", "0d"])
+    reasons = [common_pb2.NodeDeathInfo.Reason.Name(request.node_death_info.reason) for request in gcs.unregistered]
+    assert reasons == ["AUTOSCALER_DRAIN_PREEMPTED", *["UNEXPECTED_TERMINATION"] * 3]
 
 
 def test_a_node_is_drained_without_importing_ray(gcs, tmp_path):
