@@ -6,6 +6,7 @@ A *position* is the number of reports that an undisturbed run has made by some p
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -33,6 +34,10 @@ SAVE_CHECKPOINT_ADVICE = (
     "the job saves no checkpoint with Ray while it trains, so Ray can only restart it from zero: "
     "pass one to report() every few epochs, and load it with get_checkpoint()"
 )
+SKIPPED_WORK_ADVICE = (
+    "check where the loop and its data loader go on after a checkpoint from the end of an epoch: "
+    "a restored position at the end of the data skips the next epoch"
+)
 REPORT_COUNTER_ADVICE = "add an 'epoch' or a 'step' to the metrics of report()"
 LATER_FAULT_ADVICE = "save a checkpoint earlier, or choose a later moment with when="
 _COUNTER_NAME_PATTERN = re.compile(r"epoch|step|iter|batch|round", re.IGNORECASE)
@@ -47,6 +52,7 @@ class Restart:
     description: str
     repeated_reports: int = 0
     repeated_seconds: float = 0.0
+    has_skipped_work: bool = False
 
     @property
     def ignored_checkpoint(self) -> bool:
@@ -74,6 +80,8 @@ class Resumption:
         """Return the result of the promise, or None if nothing had to resume."""
         if ignored := [restart for restart in self.restarts if restart.ignored_checkpoint]:
             return PromiseResult(RESUME_PHRASE, PromiseState.BROKEN, _describe(ignored), "", (LOAD_CHECKPOINT_ADVICE,))
+        if skipping := [restart for restart in self.restarts if restart.has_skipped_work]:
+            return PromiseResult(RESUME_PHRASE, PromiseState.BROKEN, _describe(skipping), "", (SKIPPED_WORK_ADVICE,))
         if resumed := [restart for restart in self.restarts if restart.position]:
             return PromiseResult(RESUME_PHRASE, PromiseState.HELD, _describe(resumed))
         if any(restart.had_checkpoint for restart in self.restarts):
@@ -157,8 +165,29 @@ def _find_restarts(run: TrainingRun, baseline: TrainingHistory, fault_times: Seq
         repeated = max(reached - position, 0)
         seconds = repeated * seconds_per_report
         cost = f"repeated {repeated} of {reached} reported steps" + f" ({seconds:.1f} s)" * bool(repeated)
-        yield Restart(position, bool(saved), f"{subject} {event}, and {cost}", repeated, seconds)
+        shortfall = _describe_shortfall(attempt, normal, counters) if 0 < position < (skipped or 0) else ""
+        description = f"{subject} {event}, and {shortfall or cost}"
+        yield Restart(position, bool(saved), description, repeated, seconds, has_skipped_work=bool(shortfall))
         start = position
+
+
+def _describe_shortfall(attempt: Attempt, normal: Attempt, counters: Sequence[str]) -> str:
+    """Describe a counter that ended too low although another reached its end, or return an empty string.
+
+    Missing reports alone prove nothing: a node that loses power takes its last ones with it.
+    """
+    first, last, normal_last = attempt[0].metrics, attempt[-1].metrics, normal[-1].metrics
+    # A counter that counts from each start ends low in any case.
+    names = [
+        name
+        for name in counters
+        if name in last and name in normal_last and first.get(name, 0) > normal[0].metrics.get(name, math.inf)
+    ]
+    short_names = [name for name in names if last[name] < normal_last[name]]
+    if not short_names or all(last[name] != normal_last[name] for name in names):
+        return ""
+    name = short_names[0]
+    return f"skipped work: it ended at {name} {last[name]:.12g}, and at {normal_last[name]:.12g} without faults"
 
 
 def _name_position(position: int, report: Report, counters: Sequence[str]) -> str:

@@ -154,3 +154,13 @@ def test_existing_files_count_only_if_they_grow_after_a_reboot(tmp_path, is_afte
     assert not logs.read_new_records(())
     write_report(tmp_path, "tune", 0, 2, 2, {}, saves=True)
     assert len(logs.read_new_records(())) == expected
+
+
+@pytest.mark.parametrize(("lacking_steps", "state"), [(4, "broken"), (0, "held")], ids=["skipped", "report lost"])
+def test_a_missing_epoch_breaks_the_promise_only_if_its_steps_are_missing_too(train, monkeypatch, lacking_steps, state):
+    def count_steps(epoch, index):
+        return {"epoch": epoch, "global_step": 4 * epoch - lacking_steps * (index < epoch)}
+
+    monkeypatch.setitem(METRICS, "steps", count_steps)
+    result = train("train", BEFORE, range(8, 11), metrics="steps").check(is_moment_chosen=False)
+    assert (result.state, "global_step 36, and at 40" in str(result)) == (state, bool(lacking_steps))
