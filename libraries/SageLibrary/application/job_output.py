@@ -36,6 +36,16 @@ def find_last_error(output: str) -> str:
     return _truncate_line(error)
 
 
+def find_forwarded_exception(output: str) -> str:
+    """Return the last exception that Ray forwarded from a worker process, such as a replica, or an empty string."""
+    lines = (
+        line[prefix.end() :]
+        for line in reversed(_list_nonblank_lines(output))
+        if (prefix := FORWARDED_LINE_PREFIX_PATTERN.match(line))
+    )
+    return _truncate_line(next(filter(_EXCEPTION_PATTERN.match, lines), ""))
+
+
 def _list_nonblank_lines(output: str) -> list[str]:
     return [line.rstrip() for line in ANSI_ESCAPE_PATTERN.sub("", output).splitlines() if line.strip()]
 

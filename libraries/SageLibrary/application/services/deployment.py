@@ -23,6 +23,7 @@ from SageLibrary.application.components import (
     PlacementHistory,
 )
 from SageLibrary.application.gcs_watch import GcsMonitor
+from SageLibrary.application.job_output import find_forwarded_exception
 from SageLibrary.application.leftovers import claim_idle_serve, clear_ray, is_gcs_running
 from SageLibrary.application.on_node.sage_serve_driver import SERVE_KEPT_STATUS
 from SageLibrary.application.packages import REQUIREMENTS_KEY
@@ -203,10 +204,7 @@ class ServiceDeployment:
             if not self.await_replicas(self._deploy_timeout_seconds, gcs_monitor):
                 raise self._make_start_error()
             if problem := self.await_correct_responses(self.choose_endpoint()):
-                message = f"without any fault, {self._service.name} answered {problem}"
-                raise ApplicationError(
-                    append_advice(message, "check the request in ask= and body=, and its answer in expect=")
-                )
+                raise self._make_first_answer_error(problem)
             logger.info(FIRST_ANSWER_MESSAGE)
         finally:
             gcs_monitor.stop()
@@ -224,6 +222,16 @@ class ServiceDeployment:
                 f"the application {self._service.name} did not start{timeout_phrase}, without any fault: ",
                 self.describe_status(RunConditions.NO_FAULT),
             )
+        )
+
+    def _make_first_answer_error(self, problem: str) -> ApplicationError:
+        """Return the error for a wrong first answer, with the exception that a replica has logged for it."""
+        self._driver_progress = self._require_driver().poll_progress()
+        message = f"without any fault, {self._service.name} answered {problem}"
+        if exception := find_forwarded_exception(redact(self._driver_progress.errors)):
+            message += f"; its last logged error is {exception}"
+        return ApplicationError(
+            append_advice(message, "check the request in ask= and body=, and its answer in expect=")
         )
 
     def _is_on_kept_cluster(self) -> bool:
