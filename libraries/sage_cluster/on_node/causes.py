@@ -13,8 +13,6 @@ from sage_cluster.on_node.run_record import read_boot_identity
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import CauseReport, RunRecord
 
-LOG_STEM_BY_ROLE = {"raylet": "raylet", "gcs": "gcs_server"}
-NAME_BY_ROLE = {"raylet": "raylet", "gcs": "GCS"}
 LOG_TAIL_BYTES = 200_000
 MAX_QUOTE_CHARACTERS = 300
 FULL_DISK_FREE_BYTES = 2**20
@@ -37,7 +35,7 @@ def diagnose_exit(
     def report(cause: str, detail: str, log: str = "") -> CauseReport:
         return {"node_id": record["node_id"], "cause": cause, "detail": detail, "log": log}
 
-    name, log_name = NAME_BY_ROLE[role], f"{LOG_STEM_BY_ROLE[role]}.out"
+    name, log_name = ("GCS", "gcs_server.out") if role == "gcs" else ("raylet", record["log_name"])
     if _has_rebooted(record, is_in_image=is_in_image):
         return report("reboot", "the machine has booted since Ray started")
     match = LAST_WORDS_PATTERN.search(_read_tail(f"{record['log_dir']}/{log_name}"))

@@ -809,6 +809,7 @@ class RunRecord(TypedDict):
 
     node_id: str
     log_dir: str
+    log_name: str
     boot_id: str
     init_start: int
     has_local_address: bool

@@ -19,7 +19,16 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.sessions import Process
 
 RUN_RECORD_FILE = "sage_cluster_run.json"
-RUN_RECORD_KEYS = {"node_id", "log_dir", "boot_id", "init_start", "has_local_address", "spill_dirs", "parts"}
+RUN_RECORD_KEYS = {
+    "node_id",
+    "log_dir",
+    "log_name",
+    "boot_id",
+    "init_start",
+    "has_local_address",
+    "spill_dirs",
+    "parts",
+}
 DISABLE_FRONTEND_FLAG = "--disable-frontend"
 """The flag that Ray (2.60) passes to the dashboard process when the dashboard is disabled."""
 
@@ -52,6 +61,8 @@ def record_run(temp_dir: str, processes: Sequence[Process], token: str, *, repla
     record: RunRecord = {
         "node_id": raylet.node_id,
         "log_dir": raylet.options.get("--log-dir", ""),
+        # Ray adds a number to this name if several nodes share a session.
+        "log_name": os.path.basename(raylet.options.get("--stdout-filepath", "")) or "raylet.out",
         "boot_id": boot_id,
         "init_start": init_start,
         "has_local_address": not is_address_missing(raylet.address),

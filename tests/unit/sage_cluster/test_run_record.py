@@ -119,6 +119,14 @@ def test_the_cause_follows_from_the_evidence(tmp_path, name, log, follows_oom_ki
     assert diagnose_exit(record, "raylet", follows_oom_kill=follows_oom_kill)["cause"] == cause
 
 
+def test_the_log_of_another_node_in_the_session_is_no_evidence(tmp_path):
+    (tmp_path / "raylet.out").write_text(FATAL)
+    raylet = make_raylet(tmp_path)
+    raylet.options["--stdout-filepath"] = f"{tmp_path}/raylet.1.out"
+    diagnosis = diagnose_exit(record_run(str(tmp_path), [raylet], ""), "raylet")
+    assert (diagnosis["cause"], diagnosis["log"]) == ("unknown", "raylet.1.out")
+
+
 @pytest.mark.parametrize(
     ("before", "is_in_image", "cause"),
     [({"boot_id": "x"}, True, "reboot"), ({"init_start": -1}, False, "reboot"), ({"init_start": -1}, True, "unknown")],
