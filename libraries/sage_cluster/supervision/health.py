@@ -136,6 +136,7 @@ class NodeRecord:
         before the next heartbeat arrives.
         """
         self.attempts, self.dashboard_restart_count, self.next_repair_time, self.repair_history = 0, 0, 0.0, []
+        self.diagnosis = None  # it explains the operator's own stop
         last_heartbeat = self.heartbeat
         self.discard_heartbeat(now)
         if last_heartbeat and self._shows_running_ray(last_heartbeat):

@@ -105,9 +105,13 @@ def test_a_reboot_is_named_once_the_node_is_back(node, is_orderly):
     assert node.incident.cause == node.alerts[-1]["cause"] == "reboot"
 
 
-def test_an_operators_restart_is_not_the_cause_of_a_later_incident(node):
+@pytest.mark.parametrize("has_heartbeat_between", [True, False])
+def test_an_operators_restart_is_not_the_cause_of_a_later_incident(node, has_heartbeat_between):
     node.diagnose("terminated")
-    node.beat()
+    if has_heartbeat_between:
+        node.beat()
+    else:
+        node.record.reset_repair_history(node.now)
     node.send({"ended": "raylet"})
     assert node.incident.cause == "unknown"
 
