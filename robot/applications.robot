@@ -51,7 +51,7 @@ Token Streams Recover From A Lost Engine
     Given Serve The Chat    chat:app
     Then Service Should Survive    worker process killed    a node with a replica    0 s
     ...    first token within 30 s    token gap at most 10 s
-    And Service Should Survive    actor killed    a node with a replica    0 s    lose nothing    actor=Engine
+    And Service Should Survive    actor killed    the node of actor Engine    0 s    lose nothing
 
 Ray Data Yields Each Row Exactly Once
     [Tags]    batch
@@ -97,7 +97,7 @@ A Fix Is Suggested If A Service With One Replica Fails
 Streams Of Error Events Fail A Service With A Dead Engine
     Given Serve The Chat    chat:fragile
     Then Run Keyword And Expect Error    *an error event*the engine is dead*check_health*
-    ...    Service Should Survive    worker process killed    a node with a replica    0 s
+    ...    Service Should Survive    actor killed    the node of actor Engine    0 s
 
 Ray Data Failure Report Suggests Enabling Retries
     Given Submit The Data Job    --max-retries 0
