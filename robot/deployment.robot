@@ -168,7 +168,8 @@ Deployment Times Out If The Project Hangs On Import
 Deployment Uses Each Node's Own Settings
     [Documentation]    One worker has a Python without Ray: what works on the head need not work there, so it gets
     ...    nothing. The other one keeps its releases elsewhere, and only as many as deploy.keep says.
-    Given Deploy The Example Project With Greeting Text    Hello
+    Given The Cluster Is Stopped
+    And Deploy The Example Project With Greeting Text    Hello
     ${ray}=    Get Setting    remote.ray_command
     ${python}=    Get Setting    remote.python_path
     And Run On Node    worker-1    ${python} -m venv --without-pip ~/.sage/deploy/other    user=sage

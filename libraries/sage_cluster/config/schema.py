@@ -298,7 +298,7 @@ class DeployConfig(Section):
     max_size: values.OptionalByteSize = 500 * 1024**2
     """Size limit for the files of a project directory; null for none."""
     keep: PositiveInt = 3
-    """Number of releases that each node keeps, for `--rollback`."""
+    """Number of releases that each node keeps, for `--rollback`. A running cluster's release is never removed."""
     timeout: Seconds = 300.0
     """Timeout of a deployment, per node."""
 
