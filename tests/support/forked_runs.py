@@ -5,6 +5,7 @@ That import is most of a short run. Tests of imports and signals need `robot_run
 
 from __future__ import annotations
 
+import atexit
 import multiprocessing
 import os
 import runpy
@@ -41,4 +42,9 @@ def _run(argv: list[str], cwd: Path, environ: dict[str, str], streams: list[Path
     os.environ.update(environ)
     sys.path.insert(0, str(cwd))
     sys.argv = argv
-    runpy.run_module(argv[0], run_name="__main__", alter_sys=True)
+    # A fork ends with os._exit, which would skip the run's own exit handlers. Those of the server are not its to run.
+    atexit._clear()
+    try:
+        runpy.run_module(argv[0], run_name="__main__", alter_sys=True)
+    finally:
+        atexit._run_exitfuncs()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.robot_runs import ROOT, dry_run
+from tests.support.robot_runs import ROOT, dry_run, run_robot_forked
 
 HEAD = [
     "*** Settings ***",
@@ -106,3 +106,11 @@ def test_a_mistake_inside_a_keyword_has_the_place_of_that_keyword(tmp_path: Path
     own = ["Test", "    Own Word", "*** Keywords ***", "Own Word", "    Node Should Be    head    asleep"]
     suite.write_text("\n".join([*HEAD, *own]) + "\n")
     assert "own.robot:8: state: unknown node state 'asleep'" in said_of(suite)
+
+
+def test_a_dry_run_removes_the_files_of_a_manifest(tmp_path: Path) -> None:
+    (temporary := tmp_path / "tmp").mkdir()
+    (tmp_path / "job.robot").write_text("\n".join([*HEAD, "Test", "    Submit Job    sums/ray-job.yaml"]) + "\n")
+    done = run_robot_forked("--dryrun", "job.robot", cwd=tmp_path, TMPDIR=str(temporary))
+    assert done.returncode == 0, done.stdout
+    assert not list(temporary.iterdir())
