@@ -53,7 +53,7 @@ class NodeWatcher:
         self._queued_requests: list[str] = []
         self._thread = threading.Thread()
         self._lock = threading.Lock()
-        self._last_message_at = self._last_ping_at = self._next_sshd_check_at = 0.0
+        self._watch_started_at = self._last_message_at = self._last_ping_at = self._next_sshd_check_at = 0.0
         self._sshd_refused_last_check = False
         self._is_first_attempt = True
 
@@ -94,6 +94,7 @@ class NodeWatcher:
     def _try_start_watch(self) -> None:
         try:
             stream = self._nodes.open_watch_stream(self._node)
+            self._watch_started_at = time.monotonic()
             self._on_event({"sshd_refuses": False})  # sshd has just accepted a login
             self._next_sshd_check_at, self._sshd_refused_last_check = (
                 time.monotonic() + self._sshd_check_interval_seconds,
@@ -102,7 +103,8 @@ class NodeWatcher:
             self._forward_messages(stream)  # the first message has already arrived
         except Exception as error:  # noqa: BLE001 - the error is reported, and monitoring restarts
             is_refused = isinstance(error, ConnectionRefusedByHostError)
-            self._handle_watch_end({**_error_to_connection_status(error), "sshd_refuses": is_refused})
+            connection_status: ConnectionStatus = {**_error_to_connection_status(error), "sshd_refuses": is_refused}
+            self._handle_watch_end(connection_status, RECONNECT_DELAY_SECONDS)
         else:
             with self._lock:
                 self._thread = stream.add_listener(lambda: self._poll_stream(stream))
@@ -119,7 +121,10 @@ class NodeWatcher:
         except Exception as error:  # noqa: BLE001 - as above
             connection_status = _error_to_connection_status(error)
         stream.close()
-        self._handle_watch_end(connection_status)
+        # A pause after a broken connection would use up `suspect_after`, and a healthy node would raise an alarm. Only
+        # a watch that ends right after it began is held back.
+        watched_seconds = time.monotonic() - self._watch_started_at
+        self._handle_watch_end(connection_status, max(0.0, RECONNECT_DELAY_SECONDS - watched_seconds))
         return STOP_CHECK_INTERVAL_SECONDS
 
     def _forward_messages(self, stream: WatchStream) -> float:
@@ -151,13 +156,13 @@ class NodeWatcher:
             )
         return min(STOP_CHECK_INTERVAL_SECONDS, max_heartbeat_gap_seconds)
 
-    def _handle_watch_end(self, connection_status: ConnectionStatus) -> None:
+    def _handle_watch_end(self, connection_status: ConnectionStatus, reconnect_delay_seconds: float) -> None:
         """Report why monitoring ended, and schedule a reconnect unless `stop` was called."""
         self._on_event(connection_status)
         if not self._should_keep_connection:
             self._nodes.disconnect(self._node)
         if not self._stop_event.is_set():
-            self.start(RECONNECT_DELAY_SECONDS)
+            self.start(reconnect_delay_seconds)
 
 
 def _error_to_connection_status(error: Exception) -> ConnectionStatus:

@@ -467,6 +467,33 @@ def test_a_watch_that_runs_needs_no_thread_of_its_own(monkeypatch: pytest.Monkey
     assert {"contact_error": "it broke"} in events
 
 
+@pytest.mark.parametrize(("lifetime", "delay"), [(60.0, 0.0), (0.25, 0.75)])
+def test_a_broken_watch_resumes_at_once_unless_it_has_just_begun(monkeypatch, lifetime, delay):
+    clock = SimpleNamespace(now=100.0)
+    timers, listeners, failures = [], [], []
+
+    def make_timer(seconds, function):
+        timers.append((seconds, function))
+        return SimpleNamespace(start=lambda: None)
+
+    def fail_if_broken(*_):
+        if failures:
+            raise failures[0]
+        return []
+
+    monkeypatch.setattr("sage_cluster.supervision.watcher.time", SimpleNamespace(monotonic=lambda: clock.now))
+    monkeypatch.setattr("sage_cluster.supervision.watcher.threading.Timer", make_timer)
+    stream = SimpleNamespace(messages=fail_if_broken, send=len, add_listener=listeners.append, close=lambda: None)
+    nodes = SimpleNamespace(open_watch_stream=lambda _: fail_if_broken() or stream, disconnect=lambda _: None)
+    NodeWatcher(SimpleNamespace(name="w1"), nodes, 1.0, len).start()
+    timers[0][1]()
+    clock.now += lifetime
+    failures.append(NodeError("it broke"))
+    listeners[0]()
+    timers[1][1]()  # the node is still away
+    assert [seconds for seconds, _ in timers] == [0, delay, 1]
+
+
 def test_who_is_stopped_before_a_watch_begins_begins_none() -> None:
     node: Any = SimpleNamespace(name="w1")
     watched: list[RayNode] = []
