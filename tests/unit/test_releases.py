@@ -47,7 +47,7 @@ def stored(release, tmp_path, monkeypatch):
 
 
 def test_the_first_two_releases_are_recorded():
-    assert {"66722af", "92c9b62", "91d74fc", "8cfc6ed", "167372f"} <= set(RELEASES)
+    assert {"66722af", "92c9b62", "91d74fc", "8cfc6ed", "167372f", "f089beb"} <= set(RELEASES)
 
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
