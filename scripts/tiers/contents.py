@@ -19,6 +19,8 @@ RAY_RELEASES = (
 DEFECT_SHARDS = 60
 WITH_ENGINE_LAB = "scripts/engines/with-lab.sh"
 WITH_LIBVIRT = "scripts/with-libvirt.sh"
+UML_TEST_NAMES = ("uml_*", "logind", "supervisor_service", "user_lab")
+"""The test files of sage_lab in which every test needs the box of User Mode Linux."""
 APPLICATION_ROWS = (
     "A Service Survives A Killed Raylet",
     "A Service Loses No Writes When Its Database Is Killed",
@@ -72,6 +74,8 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
         return Suites(name, path=f"robot/{name}.robot", exclude=("slow", *exclude))
 
     old_releases = ("*/test_*upgrade.py", "*/test_head_directory.py", "*/test_launcher.py")
+    # Taken before the slice "lab" takes the rest. The smoke tests among them are skipped on other nights.
+    on_uml = integration("uml", *(f"sage_lab/test_{name}.py" for name in UML_TEST_NAMES)).paths
     steps_by_slice: dict[str, tuple[Step, ...]] = {
         "releases": (
             integration("releases", *old_releases),
@@ -104,6 +108,12 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
             ),
             Pytest("current-engines", paths=("tests/images",), wrapper=(WITH_ENGINE_LAB, "current")),
         ),
+        "uml": (
+            Step("uml-box", ("make", "uml-box"), uses_venv=False),
+            Pytest("uml", paths=on_uml, may_skip=False),
+            Pytest("uml-contract", ("-k", "uml"), paths=_find_integration_files("*/test_provider_contract.py")),
+        ),
+        "host": (Step("ordinary-host", ("scripts/guest.sh",), uses_venv=False),),
     }
     return {name: _in_sequence(*steps) for name, steps in steps_by_slice.items()}
 

@@ -15,13 +15,16 @@ from pathlib import Path
 from xml.etree.ElementTree import ParseError
 
 import psutil
-from scripts.tiers.contents import ROOT, WITH_ENGINE_LAB, Tier
+from scripts.tiers.contents import ROOT, WITH_ENGINE_LAB, WITH_LIBVIRT, Tier
 from scripts.tiers.steps import Status, Step, TestStep
 from scripts.tiers.verdict import StepResult
 
 UNSET_VARIABLES = frozenset({"PYTHONDONTWRITEBYTECODE", "MAKEFLAGS", "MAKELEVEL", "SHARD", "TIER", "RERUN"})
 """Without bytecode, hundreds of processes would each compile the libraries. RERUN would hide first attempts."""
-FAILED_TEST_EXIT_STATUSES = {"pytest": {1}, "scripts/unit.sh": {1}, "sage-test": {1, 3, 4}, WITH_ENGINE_LAB: {1, 3, 4}}
+FAILED_TEST_EXIT_STATUSES = {
+    **dict.fromkeys(("pytest", "scripts/unit.sh", WITH_LIBVIRT), (1,)),
+    **dict.fromkeys(("sage-test", WITH_ENGINE_LAB), (1, 3, 4)),
+}
 """The exit statuses with which a program has run to its end and found failures."""
 INTERRUPT_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -100,6 +103,8 @@ class Runner:
             result.problem = f"exit status {status}; see {self._directory / step.name}.txt"
         elif isinstance(step, TestStep) and set(result.first.values()) <= {Status.SKIPPED}:
             result.problem = f"no test ran; see {self._directory / step.name}.txt"
+        elif isinstance(step, TestStep) and not step.may_skip and Status.SKIPPED in result.first.values():
+            result.problem = f"tests were skipped, but all must run; see {self._directory}/skipped.txt"
         return result
 
     def _read_statuses(self, step: TestStep, *, rerun: bool) -> dict[str, Status]:

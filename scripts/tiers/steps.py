@@ -30,9 +30,13 @@ class Step:
 
 @dataclass(frozen=True)
 class TestStep(Step):
-    """A command that gives a result for each test, and can rerun those that failed."""
+    """A command that gives a result for each test, and can rerun those that failed.
+
+    Without ``may_skip``, a skipped test fails the step.
+    """
 
     on_nodes: bool = True
+    may_skip: bool = True
 
     def rerun_command(self, directory: Path) -> list[str]:
         raise NotImplementedError

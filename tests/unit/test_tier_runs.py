@@ -46,7 +46,7 @@ def project(tmp_path, monkeypatch):
         make_program(tmp_path / name, RUNNER)
     make_program(tmp_path / contents.WITH_ENGINE_LAB, '#!/bin/sh\nshift; exec "$@"\n')
     make_program(tmp_path / contents.WITH_LIBVIRT, '#!/bin/sh\nexec "$@"\n')
-    for name in (".venv/bin/sage-lab", "scripts/lint.sh", "scripts/oldest.sh"):
+    for name in (".venv/bin/sage-lab", "scripts/lint.sh", "scripts/oldest.sh", "scripts/guest.sh"):
         make_program(tmp_path / name, "#!/bin/sh\n")
     make_program(tmp_path / "system/git", "#!/bin/sh\necho ${COMMIT:-one}\n")
     monkeypatch.chdir(tmp_path)
@@ -76,6 +76,8 @@ def run(*arguments, **environ):
         ("nightly checks", "tests/unit 1", "", 0),
         ("nightly checks", "tests/unit 3", "", 1),
         ("nightly rows", "sage-test defects 1", "", 1),
+        ("nightly vagrant", "tests/vagrant 1", "tests/vagrant 1", 1),
+        ("nightly uml", "make uml-box 1", "", 1),
     ],
 )
 def test_the_verdict(tier, fail, fail_again, status):
@@ -105,6 +107,13 @@ def test_a_skipped_rerun_excuses_nothing():
 def test_an_aborted_or_empty_step_fails(environ, problem):
     ended = run("quick", **environ)
     assert (ended.exit_code, f"FAILED {problem}" in ended.output) == (1, True), ended.output
+
+
+def test_the_box_is_built_first_and_no_test_that_needs_it_may_be_skipped():
+    make_program(Path(".venv/bin/pytest"), RUNNER.replace("result=$RESULT", "result=${ONCE-<skipped/>} ONCE="))
+    ended = run("nightly", "uml")
+    assert (ended.exit_code, "FAILED uml: tests were skipped" in ended.output) == (1, True), ended.output
+    assert Path("calls").read_text().startswith("make uml-box")
 
 
 def test_an_earlier_result_does_not_stand_in_for_a_missing_one():

@@ -57,6 +57,19 @@ def test_the_nights_run_every_pytest_file_with_and_without_the_smoke_mark():
         assert [file for file in files if paths.isdisjoint([file, *file.parents])] == []
 
 
+def test_every_file_that_asks_for_the_box_is_in_the_slice_that_builds_it():
+    checks = ("check_user_mode_linux()", ".describe_missing_files()")
+    asking = {file for file in ROOT.glob("tests/integration/**/*.py") if any(map(file.read_text().count, checks))}
+    tier = contents.make_nightly_tier("uml", contents.SLICES["uml"])
+    assert asking == {ROOT / path for step in steps(Pytest, tier) for path in step.paths}
+
+
+def test_the_manual_lists_every_part_and_slice():
+    rows = [line for line in (ROOT / "docs/contributing.md").read_text().splitlines() if line.startswith("| `")]
+    listed = " ".join(row.split("|")[1] for row in rows)
+    assert [name for name in (*contents.list_nightly_parts(0), *contents.SLICES) if f"`{name}`" not in listed] == []
+
+
 def test_no_step_selects_nothing(select):
     tiers = (contents.QUICK, contents.CI, *NIGHTS)
     assert [step.name for step in steps(Suites, *tiers) if not select(step)] == []
