@@ -94,9 +94,9 @@ fi
 
 has_candidate() { LC_ALL=C apt-cache policy "$1" | grep -c 'Candidate: [0-9]' >/dev/null; }
 # apt installs nothing if one name is unknown, and Ubuntu has no Vagrant, and Chromium only as a snap. This moves such
-# packages from 'missing' to 'unavailable'.
-unavailable=()
-split_off_unavailable() {
+# packages from 'missing' to 'unavailable'. The rest are 'servers', which only the nodes may run, and 'others'.
+unavailable=() servers=() others=()
+sort_missing() {
     local package available=()
     for package in "${missing[@]}"; do
         if [[ "$package" != @(vagrant*|chromium) ]] || { has_candidate "$package" && has_candidate "${package%-libvirt}"; }; then
@@ -106,6 +106,9 @@ split_off_unavailable() {
         fi
     done
     missing=("${available[@]}")
+    for package in "${missing[@]}"; do
+        if [[ "$package" == @(openssh-server|postgresql|redis-server) ]]; then servers+=("$package"); else others+=("$package"); fi
+    done
 }
 # What the user has to do about the packages that stay missing.
 advice=()
@@ -116,24 +119,19 @@ if ((${#missing[@]})); then
         advice=("These packages are missing, by their names in Debian. Install what has the same programs here:" "  ${missing[*]}")
     elif "${as_root[@]}" true 2>/dev/null; then
         "${as_root[@]}" apt-get -qq update
-        split_off_unavailable
+        sort_missing
         if ((${#missing[@]})); then
             say "installing ${missing[*]} with apt-get"
-            servers=() others=()
-            for package in "${missing[@]}"; do
-                if [[ "$package" == @(postgresql|redis-server) ]]; then servers+=("$package"); else others+=("$package"); fi
-            done
             ((${#others[@]} == 0)) ||
                 "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "${others[@]}" >/dev/null
             ((${#servers[@]} == 0)) || "${as_root[@]}" provision/controller/install-servers.sh "${servers[@]}"
         fi
         missing=()
     else
-        split_off_unavailable
-        ((${#missing[@]} == 0)) || advice=(
-            "These packages are missing, and only root can install them:"
-            "  sudo apt-get update && sudo apt-get install --no-install-recommends ${missing[*]}"
-        )
+        sort_missing
+        command="sudo apt-get update${others[*]:+ && sudo apt-get install --no-install-recommends ${others[*]}}"
+        ((${#servers[@]} == 0)) || command+=" && sudo $(printf %q "$PWD/provision/controller/install-servers.sh") ${servers[*]}"
+        ((${#missing[@]} == 0)) || advice=("These packages are missing, and only root can install them:" "  $command")
         # Before its first update, apt knows no package at all.
         if ((${#unavailable[@]})) && ! LC_ALL=C apt-cache policy | grep -c ' Packages$' >/dev/null; then
             advice+=("apt has no package lists, so it cannot tell whether it has ${unavailable[*]}:" "  sudo apt-get update, then run this again")

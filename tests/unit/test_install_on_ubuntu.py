@@ -202,3 +202,12 @@ def test_a_build_that_cannot_enter_a_user_namespace_names_the_fix(ubuntu, unshar
     done = ubuntu.run("disk", script="provision/box/build.sh")
     assert done.returncode == 1
     assert fix in done.stderr.splitlines()[-1]
+
+
+def test_the_printed_command_leaves_servers_to_the_script_that_does_not_start_them(ubuntu):
+    ubuntu.add("ldconfig")
+    script = ubuntu.root / "provision/controller/install.sh"
+    script.write_text(script.read_text().replace("/usr/lib/postgresql", str(ubuntu.root)))
+    (command,) = (line for line in ubuntu.run("dev").stderr.splitlines() if "apt-get install" in line)
+    assert command.endswith(f" && sudo {ubuntu.root}/provision/controller/install-servers.sh postgresql")
+    assert command.count("postgresql") == 1

@@ -11,6 +11,7 @@ from sage_lab import Completed, Lab
 from sage_lab.errors import NodeStateError
 from sage_lab.faults.agent import call_on_node
 from sage_lab.faults.on_node import dependency_faults
+from sage_lab.machine import apt
 from sage_lab.providers import Machine
 from sage_results.recording.advice import append_advice
 from sage_results.recording.verdict import ApplicationError, InfraError
@@ -49,10 +50,9 @@ class DependencyServer:
         dependency = self.dependency
         self.remove()  # a killed run may have left the server behind
         if self._run_shell('command -v "$1"', dependency.program).returncode:
-            advice = (
-                f"install its package on {self.node.name}, or for a container lab on this machine: "
-                f"sudo apt-get install {dependency.debian_package}"
-            )
+            package = dependency.debian_package
+            command = apt.format_install_command([package], servers=[package], use_sudo=True)
+            advice = f"install {package} on {self.node.name}, or for a container lab on this machine: {command}"
             raise InfraError(append_advice(f"{self} needs the program {dependency.program}, which is missing", advice))
         if not self._run_shell(PORT_CHECK_SCRIPT).returncode:
             raise ApplicationError(f"{self} cannot start: port {dependency.port} is taken; choose another with port=")

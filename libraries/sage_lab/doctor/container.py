@@ -12,7 +12,7 @@ import psutil
 
 from sage_lab.doctor.finding import Finding
 from sage_lab.errors import LabError, MissingProgramError
-from sage_lab.machine import cgroups, commands, kernel, namespaces
+from sage_lab.machine import apt, cgroups, commands, kernel, namespaces
 from sage_lab.state import get_state_directory, list_abandoned_labs
 from sage_lab.topology import GIB, MIB, Topology
 
@@ -66,7 +66,7 @@ def _check_program_installed(program: str, package: str) -> Finding:
         detail, is_installed = commands.find_program(program), True
     except MissingProgramError:
         detail, is_installed = "not installed", False
-    return _make_finding(program, is_installed, detail, f"apt-get install {package}")
+    return _make_finding(program, is_installed, detail, apt.format_install_command([package]))
 
 
 def _check_kernel_feature(check_name: str, try_feature: Callable[[], None], fix: str) -> Finding:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import Iterable
 
 from sage_lab.doctor import vm
 from sage_lab.doctor.finding import LabKind
-from sage_lab.machine import commands, user_namespace
+from sage_lab.machine import apt, commands, user_namespace
 from sage_lab.providers.uml.kernel import DISK_IMAGE_NAME, get_image_cache_directory
 
 _VM_LAB_PACKAGE_BY_PROGRAM = {
@@ -26,10 +27,11 @@ def build_install_commands(lab_kinds: Iterable[LabKind]) -> dict[LabKind, str]:
 
     A kind of lab is omitted if all of its packages are installed.
     """
-    sudo_prefix = "" if user_namespace.is_real_root() else "sudo "
+    # Under sudo, the command is pasted into the shell of the user who called it.
+    use_sudo = not user_namespace.is_real_root() or "SUDO_USER" in os.environ
+    update = "sudo apt-get update" if use_sudo else "apt-get update"
     return {
-        lab_kind: f"{sudo_prefix}apt-get update && "
-        f"{sudo_prefix}apt-get install --no-install-recommends {' '.join(packages)}"
+        lab_kind: f"{update} && {apt.format_install_command(packages, use_sudo=use_sudo)}"
         for lab_kind in lab_kinds
         if (packages := _find_missing_packages(lab_kind))
     }

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import IO
 
 from sage_lab.errors import CommandTimeoutError, HostCommandError, MissingProgramError
-from sage_lab.machine import lock
+from sage_lab.machine import apt, lock
 from sage_lab.model import Completed
 
 PACKAGE_BY_PROGRAM = {
@@ -54,7 +54,9 @@ def find_program(program: str) -> str:
     path = shutil.which(program, path=SYSTEM_PATH)
     if path is None:
         package = {**PACKAGE_BY_PROGRAM, **OPTIONAL_PACKAGE_BY_PROGRAM}.get(program, program)
-        raise MissingProgramError(f"{program} is not installed", where="this machine", fix=f"apt-get install {package}")
+        raise MissingProgramError(
+            f"{program} is not installed", where="this machine", fix=apt.format_install_command([package])
+        )
     return path
 
 

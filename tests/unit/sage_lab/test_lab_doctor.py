@@ -54,7 +54,7 @@ def test_a_missing_program_is_reported_with_its_package(monkeypatch: pytest.Monk
     monkeypatch.setattr("sage_lab.machine.commands.SYSTEM_PATH", "/nonexistent")
     finding = container._check_program_installed("runc", "runc")
     assert not finding.good
-    assert finding.fix == "apt-get install runc"
+    assert finding.fix == "apt-get install --no-install-recommends runc"
 
 
 def test_leftovers_are_named_with_their_sweep(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -21,11 +21,13 @@ jobs:
         run: |
           python3 -m venv .venv
           .venv/bin/pip install "${SOURCE:?set the repository variable SAGE_CLUSTER_LAB}"
-          packages=(tini openssh-server nftables iproute2 iputils-ping)
+          packages=(tini nftables iproute2 iputils-ping)
           # Docker's containerd.io has a runc of its own, and conflicts with the package.
           command -v runc || packages+=(runc)
           sudo apt-get update
           sudo apt-get install --yes --no-install-recommends "${packages[@]}"
+          # Only the lab's nodes run an SSH server: this installs it without starting it here.
+          sudo bash .venv/lib/python3*/site-packages/sage_cli/shipped/provision/controller/install-servers.sh openssh-server
       - run: sudo timeout --signal=INT --kill-after=5m 30m .venv/bin/sage-test run robot
       - if: always()
         run: sudo chown -R "$USER" .
