@@ -1,9 +1,10 @@
 # Start with `make lifecycle` (the main suite) or `make test` (the project's own checks). `make help` lists all targets.
-SHELL := /bin/bash
+SHELL := scripts/make-shell.sh
 .DEFAULT_GOAL := help
 .PHONY: help lifecycle lifecycle-compose lifecycle-uml team-uml uml-box lifecycle-vm box quick plan parallel failure failure-slow work applications deployment scaling stress reliability
 .PHONY: test nightly wheel fresh trends lint unit mutants bench docs constraints release clean
 
+help: SHELL := /bin/bash
 help:           ## Show this list
 	@sed -nE 's/^##@ (.*)/\n\1:/p; s/^([a-z-]+):[^#]*## */  \1\t/p' $(MAKEFILE_LIST) | expand -t 21
 

@@ -1,0 +1,115 @@
+"""Makes the commands, the Robot library and the pytest plugin behave under sudo as their user expects."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import shlex
+import signal
+import sys
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from sage_cli.errors import ExplainedError
+
+_HANDED_BACK_VARIABLE = "_SAGE_HANDED_BACK"
+"""The paths, one on each line, that this process or an ancestor will hand back. Child processes skip them."""
+
+_paths_to_hand_back: list[Path] = []
+
+
+class OwnedByRootError(ExplainedError, ValueError):
+    """Raised when a file that root has left in a user's directory is in that user's way."""
+
+
+def is_under_sudo() -> bool:
+    """Return whether another user has started this process as root, with sudo."""
+    return os.geteuid() == 0 and os.environ.get("SUDO_UID", "0") != "0"
+
+
+def format_command(program: str, *arguments: str) -> str:
+    """Format a call of one of this environment's programs, for the user to paste.
+
+    Under sudo, the call has sudo, the program's path, which sudo would not search, and the variable that it would drop.
+    """
+    if not is_under_sudo():
+        return shlex.join([program, *arguments])
+    variables = [f"SAGE_LAB_HOME={home}"] if (home := os.environ.get("SAGE_LAB_HOME")) else []
+    return shlex.join(["sudo", *variables, str(Path(sys.prefix, "bin", program)), *arguments])
+
+
+def hand_back_project_at_exit() -> None:
+    """Call `hand_back_at_exit` for the user's project, and for this package's cache and code, which Python compiles."""
+    if is_under_sudo():
+        from sage_cli.data import find_checkout_root, find_project_root, get_cache_directory
+
+        hand_back_at_exit(find_project_root(), find_checkout_root(), Path(sys.prefix), get_cache_directory())
+
+
+def hand_back_at_exit(*paths: Path | None) -> None:
+    """Under sudo, give the user what this run creates at or below ``paths``, when the process exits or is replaced."""
+    if not is_under_sudo():
+        return
+    for path in (Path(os.path.realpath(path)) for path in paths if path):
+        covered = os.environ.get(_HANDED_BACK_VARIABLE, "").splitlines()
+        if str(path) in covered or any(_is_searched_from(Path(parent), path) for parent in covered):
+            continue
+        if not _paths_to_hand_back:
+            _register_exit_handler()
+        _paths_to_hand_back.append(path)
+        os.environ[_HANDED_BACK_VARIABLE] = "\n".join([*covered, str(path)])
+
+
+def find_root_obstacle(*paths: Path) -> OwnedByRootError | None:
+    """Return an error with the cure if root owns one of ``paths``, or its parent, inside a directory of the user."""
+    uid, gid = os.geteuid(), os.getegid()
+    for path in (Path(os.path.realpath(path)) for path in paths):
+        with suppress(OSError):
+            existing = [place for place in (path, *path.parents) if os.path.lexists(place)]
+            owners = [place.lstat().st_uid for place in existing]
+            if uid and owners[0] == 0 and uid in owners and not os.access(existing[0], os.W_OK):
+                directory = shlex.quote(str(existing[owners.index(uid)]))
+                return OwnedByRootError(
+                    "belongs to root, probably from a run with sudo",
+                    where=str(existing[0]),
+                    fix=f"once that run has ended: sudo chown -R --from=0 {uid}:{gid} {directory}",
+                )
+    return None
+
+
+def _is_searched_from(parent: Path, path: Path) -> bool:
+    """Return whether handing back ``parent`` reaches ``path``."""
+    between = [place for place in (path, *path.parents) if place.is_relative_to(parent) and os.path.lexists(place)]
+    return bool(between) and all(
+        str(place.lstat().st_uid) == os.environ["SUDO_UID"] and (place == parent or not place.is_mount())
+        for place in between
+    )
+
+
+def _register_exit_handler() -> None:
+    from sage_cli.hand_back import hand_back
+
+    pid, start_time = os.getpid(), _get_process_start_time()
+    inherited_paths = os.environ.get(_HANDED_BACK_VARIABLE, "")
+
+    def hand_back_paths() -> None:
+        if os.getpid() != pid:  # a fork
+            return
+        os.environ[_HANDED_BACK_VARIABLE] = inherited_paths
+        blocked = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT, signal.SIGTERM, signal.SIGHUP})
+        try:
+            for path in _paths_to_hand_back:
+                hand_back(path, start_time)
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
+
+    atexit.register(hand_back_paths)
+    # `sage-lab exec` and the commands that log in replace the process, which runs no exit handlers.
+    sys.addaudithook(lambda event, _: hand_back_paths() if event == "os.exec" else None)
+
+
+def _get_process_start_time() -> float:
+    """Return when this process started, which is before its imports wrote their caches."""
+    ticks_after_boot = int(Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()[19])
+    return time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) + ticks_after_boot / os.sysconf("SC_CLK_TCK")
