@@ -6,7 +6,7 @@
 # COMMANDS selects what to run in each root:
 #   lifecycle, test, wheel   these make targets
 #   user                     'make lifecycle' as a user without sudo
-#   guest                    guest.sh (Debian forky)
+#   guest                    boot the root as an ordinary host, with systemd and a user with sudo (Debian 13); name it last
 #   box                      install Vagrant and build the box (Debian 12 and 13)
 #   vagrant                  the README's commands for virtual machines, as a user (Debian 12 and 13)
 #   runner                   boot the root as a self-hosted runner with KVM (Debian 12 and 13)
@@ -121,7 +121,13 @@ as_user='
 '
 execute() {   # ROOT COMMAND
     case "$2" in
-        guest) within "$1" "$clone" env FRESH=1 scripts/guest.sh ;;
+        guest)
+            # The guest shows what the first installation changes, so no earlier command may have run in its root.
+            { [[ "$commands" == guest ]] || { remove "$1" && make_root "${1##*/}"; }; } &&
+                make --silent uml-box 9>&- &&
+                within "$1" "$clone" env FRESH=1 scripts/guest/setup.sh &&
+                scripts/guest/boot.sh "$1" "$results/guest" 9>&-
+            ;;
         vagrant) within "$1" "$clone" env FRESH=1 scripts/fresh/vagrant.sh ;;
         runner)
             provision/controller/install.sh fresh runner &&
@@ -161,9 +167,9 @@ for distribution in "$@"; do
         continue
     fi
     commands="${COMMANDS:-lifecycle test wheel user}"
-    [[ -n "${COMMANDS:-}" || "$distribution" != debian-forky ]] || commands+=" guest"
     [[ -n "${COMMANDS:-}" || "$distribution" != debian-1[23] ]] || commands+=" vagrant"
     [[ -n "${COMMANDS:-}" || "$distribution" != debian-12 ]] || commands+=" runner"
+    [[ -n "${COMMANDS:-}" || "$distribution" != debian-13 ]] || commands+=" guest"
     for command in $commands; do
         log="$results/$distribution.$command.log" began=$SECONDS status=0
         execute "$root" "$command" >"$log" 2>&1 || status=$?
