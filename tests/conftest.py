@@ -41,3 +41,11 @@ def guide() -> Callable[[str], str]:
 def _logs_of_failed_labs(tmp_path_factory):
     """They would pile up in the checkout's results/."""
     os.environ.setdefault("SAGE_RESULTS", str(tmp_path_factory.mktemp("results")))
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _without_sudo():
+    """Under `sudo make test`, the commands would put sudo into their advice."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delenv("SUDO_UID", raising=False)
+        yield

@@ -12,6 +12,8 @@ import shlex
 import sys
 from collections.abc import Mapping, Sequence
 
+from sage_cli.sudo import format_command
+
 KEEP_LAB_ENV_VAR = "KEEP_LAB"
 PAUSE_ON_FAIL_ENV_VAR = "PAUSE_ON_FAIL"
 """The environment variable that makes a test run pause at a failed step. See `SageLibrary.listeners.pause`."""
@@ -86,7 +88,7 @@ def format_lab_removal_command(lab_name: str) -> str:
 
 def _format_sage_lab_command() -> str:
     lab_home = os.environ.get("SAGE_LAB_HOME")
-    return f"{f'SAGE_LAB_HOME={shlex.quote(lab_home)} ' if lab_home else ''}sage-lab"
+    return format_command("sage-lab", f"SAGE_LAB_HOME={shlex.quote(lab_home)} " if lab_home else "")
 
 
 if __name__ == "__main__":

@@ -62,6 +62,7 @@ from SageLibrary.listeners.evidence import EvidenceListener
 from SageLibrary.listeners.lab_reminder import LabRemovalReminder
 from SageLibrary.listeners.literal_equals import EscapeEqualsSignListener
 from SageLibrary.listeners.live import ProgressFileListener
+from SageLibrary.listeners.ownership import watch_file_ownership
 from SageLibrary.listeners.paramiko_unchanged import RestoreParamikoListener
 from SageLibrary.listeners.partial_results import PartialResultsListener
 from SageLibrary.listeners.pause import PauseListener
@@ -115,6 +116,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
 
     def __init__(self) -> None:
         redirect_warnings_to_log()
+        watch_file_ownership()
         cache_converters()
         self.context = context = Context()
         self._declarations = DeclarationListener()

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 from typing import Any, ClassVar
 
 import click
 
 from sage_cli.completion import make_completion_command
 from sage_cli.formats import VERSION
+from sage_cli.sudo import find_root_obstacle, hand_back_project_at_exit
 
 DISTRIBUTION = "sage-cluster-lab"
 INTERRUPTED_EXIT_STATUS = 130
@@ -119,6 +121,10 @@ class CommandLine(Group):
         click.version_option(VERSION, prog_name=self.name)(self)
         self.add_command(make_completion_command(self.name or ""))
 
+    def main(self, *args: Any, **settings: Any) -> Any:  # noqa: ANN401 - click's own
+        hand_back_project_at_exit()
+        return super().main(*args, **settings)
+
     def invoke(self, ctx: click.Context) -> Any:  # noqa: ANN401 - click's own
         try:
             return super().invoke(ctx)
@@ -150,6 +156,9 @@ def _format_error_without_advice(error: Exception) -> str:
 
 def _format_error(error: Exception) -> str:
     if isinstance(error, OSError) and error.strerror and not hasattr(error, "what"):
+        is_denied = isinstance(error, PermissionError) and isinstance(error.filename, str | Path)
+        if is_denied and (obstacle := find_root_obstacle(Path(error.filename), Path(error.filename).parent)):
+            return str(obstacle)
         prefix = f"{error.filename}: " if error.filename else ""
         return f"{prefix}{error.strerror}\n  -> check the path and its permissions, then try again"
     return str(error)

@@ -16,6 +16,8 @@ from sage_cli.errors import ExplainedError
 _HANDED_BACK_VARIABLE = "_SAGE_HANDED_BACK"
 """The paths, one on each line, that this process or an ancestor will hand back. Child processes skip them."""
 
+_RESULT_NAMES = ("output.xml", "log.html", "report.html", "run.html", "run.json", "evidence", "jobs", "pabot_results")
+
 _paths_to_hand_back: list[Path] = []
 
 
@@ -28,15 +30,17 @@ def is_under_sudo() -> bool:
     return os.geteuid() == 0 and os.environ.get("SUDO_UID", "0") != "0"
 
 
-def format_command(program: str, *arguments: str) -> str:
+def format_command(program: str, variables: str = "") -> str:
     """Format a call of one of this environment's programs, for the user to paste.
 
-    Under sudo, the call has sudo, the program's path, which sudo would not search, and the variable that it would drop.
+    ``variables`` are assignments for the shell, each followed by a space. Under sudo, the call begins with sudo and
+    has the program's path, because sudo resets PATH and drops the variables that come before it.
     """
     if not is_under_sudo():
-        return shlex.join([program, *arguments])
-    variables = [f"SAGE_LAB_HOME={home}"] if (home := os.environ.get("SAGE_LAB_HOME")) else []
-    return shlex.join(["sudo", *variables, str(Path(sys.prefix, "bin", program)), *arguments])
+        return f"{variables}{program}"
+    import sysconfig
+
+    return f"sudo {variables}{shlex.quote(str(Path(sysconfig.get_path('scripts'), program)))}"
 
 
 def hand_back_project_at_exit() -> None:
@@ -45,6 +49,8 @@ def hand_back_project_at_exit() -> None:
         from sage_cli.data import find_checkout_root, find_project_root, get_cache_directory
 
         hand_back_at_exit(find_project_root(), find_checkout_root(), Path(sys.prefix), get_cache_directory())
+        with suppress(FileNotFoundError):  # the working directory was removed
+            hand_back_at_exit(Path.cwd())
 
 
 def hand_back_at_exit(*paths: Path | None) -> None:
@@ -52,6 +58,8 @@ def hand_back_at_exit(*paths: Path | None) -> None:
     if not is_under_sudo():
         return
     for path in (Path(os.path.realpath(path)) for path in paths if path):
+        if not any(_is_of_sudo_user(place) for place in (path, *path.parents)):
+            continue
         covered = os.environ.get(_HANDED_BACK_VARIABLE, "").splitlines()
         if str(path) in covered or any(_is_searched_from(Path(parent), path) for parent in covered):
             continue
@@ -59,6 +67,13 @@ def hand_back_at_exit(*paths: Path | None) -> None:
             _register_exit_handler()
         _paths_to_hand_back.append(path)
         os.environ[_HANDED_BACK_VARIABLE] = "\n".join([*covered, str(path)])
+
+
+def prepare_output_directory(directory: Path) -> None:
+    """Hand a run's directory back at exit. Raises OwnedByRootError if root's files would keep the run from writing."""
+    hand_back_at_exit(directory)
+    if error := find_root_obstacle(directory, *(directory / name for name in _RESULT_NAMES)):
+        raise error
 
 
 def find_root_obstacle(*paths: Path) -> OwnedByRootError | None:
@@ -78,12 +93,17 @@ def find_root_obstacle(*paths: Path) -> OwnedByRootError | None:
     return None
 
 
+def _is_of_sudo_user(path: Path) -> bool:
+    with suppress(OSError):
+        return str(path.lstat().st_uid) == os.environ["SUDO_UID"]
+    return False
+
+
 def _is_searched_from(parent: Path, path: Path) -> bool:
     """Return whether handing back ``parent`` reaches ``path``."""
     between = [place for place in (path, *path.parents) if place.is_relative_to(parent) and os.path.lexists(place)]
     return bool(between) and all(
-        str(place.lstat().st_uid) == os.environ["SUDO_UID"] and (place == parent or not place.is_mount())
-        for place in between
+        _is_of_sudo_user(place) and (place == parent or not place.is_mount()) for place in between
     )
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
+from sage_cli.sudo import format_command
 from sage_results.recording.about import CREDENTIAL_ARGUMENT_PATTERN
 from sage_results.recording.run import RecordedTest
 from sage_results.recording.text import to_plain_text_lines
@@ -206,14 +207,13 @@ def _read_evidence_files(directory: Path) -> dict[str, dict[str, list[tuple[str,
 def build_rerun_command(test: RecordedTest) -> str:
     """Return a shell command that reruns only this test, with the same lab settings and Robot variables."""
     environment = {name: os.environ.get(name, "") for name in RERUN_ENVIRONMENT_VARIABLES} | test.lab_environment
-    env_assignments = [f"{name}={shlex.quote(value)}" for name, value in environment.items() if value]
-    runner_command = ["sage-test", "run"] if GENERATED_TEST_NAME_PATTERN.search(test.name) else ["robot"]
+    env_assignments = "".join(f"{name}={shlex.quote(value)} " for name, value in environment.items() if value)
+    program, *subcommand = ["sage-test", "run"] if GENERATED_TEST_NAME_PATTERN.search(test.name) else ["robot"]
     variable_assignments = [value for option, value in pairwise(sys.argv) if option in {"--variable", "-v"}]
     variable_arguments = [
         argument
         for value in variable_assignments
         for argument in ("--variable", CREDENTIAL_ARGUMENT_PATTERN.sub(r"\1...", value))
     ]
-    return " ".join(
-        [*env_assignments, shlex.join([*runner_command, *variable_arguments, "--test", test.name, test.source])]
-    )
+    arguments = shlex.join([*subcommand, *variable_arguments, "--test", test.name, test.source])
+    return f"{format_command(program, env_assignments)} {arguments}"

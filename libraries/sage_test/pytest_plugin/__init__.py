@@ -121,6 +121,15 @@ def faults(lab: Lab) -> FaultInjector:
     return FaultInjector(lab)
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """Under sudo, give the user the files that the session creates in the project."""
+    if "SUDO_UID" in os.environ:
+        from sage_cli.sudo import hand_back_at_exit, hand_back_project_at_exit
+
+        hand_back_project_at_exit()
+        hand_back_at_exit(config.rootpath, config.invocation_params.dir / os.environ.get("SAGE_RESULTS", "results"))
+
+
 def pytest_runtest_call(item: pytest.Item) -> None:
     """Record the time at which the test starts."""
     item.stash[_START_TIME_STASH_KEY] = time.monotonic()

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import click
 
+from sage_cli.sudo import format_command
 from sage_test.trial.rows import format_named_arguments
 from SageLibrary.application.search.faults import SEARCH_RESULT_FILE_NAME
 from SageLibrary.arguments.cell import escape_robot_cell
@@ -69,5 +70,6 @@ class RandomFaultSearch:
                 encoding="utf-8",
             )
         click.echo(
-            f"to repeat the failure: sage-test run {self.save_path or self.results_directory / REPRODUCER_FILE_NAME}"
+            f"to repeat the failure: {format_command('sage-test')} run "
+            f"{self.save_path or self.results_directory / REPRODUCER_FILE_NAME}"
         )

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from sage_cli.sudo import format_command
+from sage_test.running.cli.options import hand_back_path
 from sage_test.running.cli.try_application import print_trial_summary
 
 if TYPE_CHECKING:
@@ -19,7 +21,7 @@ MAX_LISTED_APPLICATIONS = 5
 
 
 @click.command("init")
-@click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=Path())
+@click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=Path(), callback=hand_back_path)
 @click.option(
     "--application",
     default="",
@@ -49,10 +51,9 @@ def init(directory: Path, application: str = "") -> None:
         click.echo(f"{action}  {'/results/ to ' * (action == 'added')}{directory / name}")
     if not was_created_by_path[".gitignore"]:
         click.echo("make sure that your .gitignore lists results/ and .vagrant/")
-    command = (
-        f"{suite.environment}sage-test run {APPLICATION_SUITE_PATH}" if suite else "sage-test run robot/lifecycle.robot"
-    )
-    click.echo(f"next, in {directory.resolve()}: sage-lab doctor, then {command}")
+    program = format_command("sage-test", suite.environment if suite else "")
+    command = f"{program} run {APPLICATION_SUITE_PATH if suite else 'robot/lifecycle.robot'}"
+    click.echo(f"next, in {directory.resolve()}: {format_command('sage-lab')} doctor, then {command}")
     if suite:
         arguments = "ask= and expect=" if suite.is_service else "expect= or results="
         click.echo(f"to check its answers, add {arguments} to the suite's setup")

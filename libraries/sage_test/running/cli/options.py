@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from sage_cli.named_file import PathOrDataFileName
+from sage_cli.sudo import hand_back_at_exit, prepare_output_directory
 
 CommandFunction = Callable[..., Any]
 
@@ -39,10 +40,28 @@ run_directory_argument = click.argument(
 )
 
 
+def hand_back_path(_context: click.Context, _parameter: click.Parameter, path: Path | None) -> Path | None:
+    """Give sudo's user what the command creates at a path. This is a callback for click."""
+    hand_back_at_exit(path)
+    return path
+
+
+def _prepare_outputdir(context: click.Context, _parameter: click.Parameter, directory: Path) -> Path:
+    if not context.resilient_parsing:
+        prepare_output_directory(directory)
+    return directory
+
+
 def outputdir_option(default: str) -> Callable[[CommandFunction], CommandFunction]:
     path_type = click.Path(path_type=Path)
     return click.option(
-        "--outputdir", "-d", type=path_type, default=Path(default), show_default=True, help="Directory for the results."
+        "--outputdir",
+        "-d",
+        type=path_type,
+        callback=_prepare_outputdir,
+        default=Path(default),
+        show_default=True,
+        help="Directory for the results.",
     )
 
 

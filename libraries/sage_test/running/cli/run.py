@@ -12,9 +12,11 @@ import click
 from click.core import ParameterSource
 
 from sage_cli.data import get_bundled_path
+from sage_cli.sudo import prepare_output_directory
 from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.options import (
     add_selection_options,
+    hand_back_path,
     integer_option,
     outputdir_option,
     run_directory_argument,
@@ -110,6 +112,7 @@ def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
     from sage_test.running.attempts import rerun_failed_tests
     from sage_test.running.run import exit_if_no_results, find_output_file, make_robot_options
 
+    prepare_output_directory(directory)
     root_suite = read_robot_output(find_output_file(directory)).suite
     suites = [str(suite.source) for suite in ([root_suite] if root_suite.source else root_suite.suites)]
     exit_if_no_results(rerun_failed_tests(directory, make_robot_options(variable=variables), suites, times), directory)
@@ -146,7 +149,10 @@ def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
 )
 @click.argument("job", nargs=-1, metavar="[APPLICATION]")
 @click.option(
-    "--save", type=click.Path(path_type=Path, dir_okay=False), help="Write the failing suite to this new file."
+    "--save",
+    type=click.Path(path_type=Path, dir_okay=False),
+    callback=hand_back_path,
+    help="Write the failing suite to this new file.",
 )
 @click.option(
     "--minutes",

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from sage_test.running.cli.options import outputdir_option
+from sage_test.running.cli.options import hand_back_path, outputdir_option
 
 if TYPE_CHECKING:
     from sage_test.trial.request import Trial
@@ -124,7 +124,12 @@ non_repeatable_option = partial(click.option, multiple=True, callback=_reject_re
     "--warm", is_flag=True, help="Reuse and keep the lab, its packages, Ray and Serve, as KEEP_LAB=warm does."
 )
 @click.option("--timeout", metavar="TIME", help="Limit for the run without faults.  [default: 10 min; service: 2 min]")
-@click.option("--save", type=click.Path(path_type=Path, dir_okay=False), help="Also write the suite to this new file.")
+@click.option(
+    "--save",
+    type=click.Path(path_type=Path, dir_okay=False),
+    callback=hand_back_path,
+    help="Also write the suite to this new file.",
+)
 @click.option("--details", is_flag=True, help="Print every promise and figure, also of the faults that passed.")
 @outputdir_option("results/try")
 def try_job(
