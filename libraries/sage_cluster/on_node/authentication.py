@@ -92,6 +92,24 @@ def check_raylet_token(temp_dir: str, environ: Sequence[str], token: str) -> Non
         )
 
 
+def was_started_by_hand_with_token(
+    environment: RayEnvironment, temp_dir: str, environ: Sequence[str], token: str
+) -> bool:
+    """Return whether the raylet whose variables are ``environ`` requires ``token``, although no start has saved one."""
+    from sage_cluster.on_node.processes import get_environ_value
+    from sage_cluster.on_node.versions import parse_major_minor, query_ray_versions
+
+    if not token or read_stored_token(temp_dir):
+        return False
+    # Ray looks in these places, in this order.
+    path = get_environ_value(environ, "RAY_AUTH_TOKEN_PATH") or f"{get_environ_value(environ, 'HOME')}/.ray/auth_token"
+    if (get_environ_value(environ, "RAY_AUTH_TOKEN") or _read_file_or_nothing(path)).strip() != token:
+        return False
+    if mode := get_environ_value(environ, AUTH_MODE_VARIABLE):
+        return mode.lower() == "token"
+    return parse_major_minor(query_ray_versions(environment)["ray"]) >= AUTH_BY_DEFAULT_MIN_VERSION
+
+
 def store_token(temp_dir: str, token: str) -> None:
     """Save the authentication token in a file that only this user can read. An empty token removes the file.
 
@@ -108,8 +126,12 @@ def store_token(temp_dir: str, token: str) -> None:
 
 def read_stored_token(temp_dir: str) -> str:
     """Return the authentication token that is saved on this node, or "" if there is none."""
+    return _read_file_or_nothing(state_files.find_state_path(temp_dir, TOKEN_FILE_NAME))
+
+
+def _read_file_or_nothing(path: str) -> str:
     try:
-        with open(state_files.find_state_path(temp_dir, TOKEN_FILE_NAME)) as file:
+        with open(path, errors="replace") as file:
             return file.read()
     except OSError:
         return ""

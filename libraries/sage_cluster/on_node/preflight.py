@@ -13,7 +13,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import ports
-from sage_cluster.on_node.authentication import check_auth_environment, check_raylet_token, get_token_if_supported
+from sage_cluster.on_node.authentication import (
+    check_auth_environment,
+    check_raylet_token,
+    get_token_if_supported,
+    was_started_by_hand_with_token,
+)
 from sage_cluster.on_node.conditions import has_lost_address, has_missing_session_files
 from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import StartError
@@ -91,6 +96,8 @@ def run_preflight_checks(spec: StartSpec, token: str, launcher_pid: int = 0) -> 
     if spec.get("token_fallback"):
         token = get_token_if_supported(environment, temp_dir, token)
     if raylet:
+        if was_started_by_hand_with_token(environment, temp_dir, raylet.environ, token):
+            return PreflightResult(raylet, running_processes, environment, {}, {}, token)
         check_raylet_token(temp_dir, raylet.environ, token)
         return PreflightResult(raylet, running_processes, environment, {}, {})
     _check_no_other_cluster(spec, running_processes)

@@ -201,6 +201,8 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
     increase_open_file_limit()
     preflight_result = preflight.run_preflight_checks(spec, token, preloaded_cli.process.pid if preloaded_cli else 0)
     symlink_external_session_dirs(temp_dir, preflight_result.running_processes)
+    if preflight_result.raylet and preflight_result.token:  # started by hand; later queries on this node need it
+        store_token(temp_dir, preflight_result.token)
     # An earlier release may have started them.
     record_run(temp_dir, preflight_result.running_processes, read_stored_token(temp_dir))
     if preflight_result.raylet:

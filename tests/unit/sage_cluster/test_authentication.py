@@ -179,3 +179,37 @@ def test_a_driver_on_the_head_finds_the_token_after_temp_dir_was_emptied(tmp_pat
 def test_programs_of_a_cluster_without_a_token_know_it(tmp_path: Path) -> None:
     (tmp_path / "config.yaml").write_text("head: {host: head}\n")
     assert HeadManager(ConfigManager(tmp_path / "config.yaml")).client_environ() == {"RAY_AUTH_MODE": "disabled"}
+
+
+@pytest.mark.parametrize(
+    ("environ", "ray", "is_accepted"),
+    [
+        ({"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": TOKEN}, "2.60.0", True),
+        ({"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN_PATH": "{home}/.ray/auth_token"}, "2.60.0", True),
+        ({"RAY_AUTH_MODE": "token", "HOME": "{home}"}, "2.60.0", True),
+        ({"HOME": "{home}"}, "2.61.0", True),
+        ({"HOME": "{home}"}, "2.60.0", False),
+        ({"RAY_AUTH_MODE": "disabled", "HOME": "{home}"}, "2.61.0", False),
+        ({"RAY_AUTH_MODE": "token", "RAY_AUTH_TOKEN": "x" * 16, "HOME": "{home}"}, "2.61.0", False),
+        ({"RAY_AUTH_MODE": "token", "HOME": "{home}/without"}, "2.61.0", False),
+    ],
+)
+def test_a_raylet_started_by_hand_is_accepted_only_with_the_clusters_token(
+    tmp_path, temp_dir, monkeypatch, environ, ray, is_accepted
+):
+    (tmp_path / ".ray").mkdir()
+    (tmp_path / ".ray/auth_token").write_text(f"{TOKEN}\n")
+    spec = head_spec(temp_dir, ray_with_tokens(tmp_path))
+    with monkeypatch.context() as by_hand:
+        given = {name: value.format(home=tmp_path) for name, value in environ.items()}
+        by_hand.setattr("sage_cluster.on_node.start.get_auth_environ", lambda _: given)
+        start(spec)
+    monkeypatch.setattr("sage_cluster.on_node.versions.query_ray_versions", lambda _: {"ray": ray})
+    send_token(monkeypatch, f"{TOKEN}\n")
+    if is_accepted:
+        assert start({**spec, "token_authentication": True})["already_running"]
+        assert (temp_dir / TOKEN_FILE_NAME).read_text() == TOKEN, "later queries on the node need it"
+    else:
+        with pytest.raises(TokenError, match="another authentication"):
+            start({**spec, "token_authentication": True})
+        assert not (temp_dir / TOKEN_FILE_NAME).exists()
