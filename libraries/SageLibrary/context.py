@@ -37,6 +37,8 @@ from SageLibrary.warm_lab import WarmLab
 from SageLibrary.wheels import start_host_namespace_thread
 
 STOP_LOCK_TIMEOUT_SECONDS = 60.0
+TOKEN_MODE_ASSIGNMENT = "RAY_AUTH_MODE=token"  # noqa: S105 - Ray's switch, not a token
+TOKEN_FILE_NAME = "ray-token"  # noqa: S105 - a file's name
 
 
 class Context:
@@ -174,7 +176,10 @@ class Context:
         if max_workers is not None:
             for host, port in self._cluster.config.get_workers_ssh_hosts()[max_workers:]:
                 self._cluster.config.remove_worker_ssh_host(host, port)
-        if ray_env_assignment:
+        if ray_env_assignment == TOKEN_MODE_ASSIGNMENT and not self.uses_external_commands:
+            # The managers set this variable themselves. The file is not among the results, which are uploaded.
+            self._cluster.config.set("cluster.auth_token_path", str(lab.directory / TOKEN_FILE_NAME))
+        elif ray_env_assignment:
             name, _, value = ray_env_assignment.partition("=")
             for section in ("head", "worker"):
                 env_config_key = f"{section}.env"

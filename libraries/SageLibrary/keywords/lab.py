@@ -69,7 +69,8 @@ class LabKeywords(Component):
         - ``CONFIGURATION``: the seed for the cluster's random ports, directories and sizes, as shown on the console, or
           ``documented`` for Ray's defaults.
         - ``FULL_RAY``: ``true`` runs an ordinary Ray in spite of ``lean=True``.
-        - ``RAY_ENVIRONMENT``: ``NAME=value``, added to Ray's environment on all nodes.
+        - ``RAY_ENVIRONMENT``: ``NAME=value``, added to Ray's environment on all nodes. ``RAY_AUTH_MODE=token`` makes
+          ``sage-cluster`` start the cluster with a token, which it otherwise lacks.
 
         The environment variables ``SAGE_LAB_TOPOLOGY``, ``SAGE_LAB_PROVIDER``, ``SAGE_LAB_INVENTORY`` and
         ``SAGE_LAB_RAY`` select, in that order, the topology file, the kind of machine, an inventory of existing

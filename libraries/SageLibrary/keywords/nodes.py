@@ -23,6 +23,8 @@ from SageLibrary.waiting import assert_value_stays, format_for_message, wait_unt
 
 DEFAULT_NODE_CHECK_TIMEOUT = timedelta(seconds=30)
 RAY_START_TIMEOUT_SECONDS = 60.0
+WITH_TOKEN_FROM_STDIN = ("sh", "-c", 'export RAY_AUTH_MODE=token RAY_AUTH_TOKEN="$(cat)"; exec "$@"', "sh")
+"""A command that runs the rest of its command line with Ray's token, which no command line may show."""
 AGENT_TIMEOUT_MESSAGE = "Timed out waiting for file"
 MANUAL_START_TIMING_LABEL = "plain ray start"
 RAY_SERVER_PROCESS_NAMES = ("raylet", "gcs_server")
@@ -188,9 +190,10 @@ class NodeKeywords(Component):
         """
         addresses = (self.context.lab.node(node).cluster_address for node in ("head", worker))
         command = build_ray_start_command(self.context.cluster.config, worker, *addresses)
-        env_assignments = [f"{name}={value}" for name, value in NO_AUTH_ENVIRON.items()]
+        token = self.context.cluster.head.token() if self.context.cluster.config.get("cluster.auth_token_path") else ""
+        prefix = WITH_TOKEN_FROM_STDIN if token else ("env", *map("=".join, NO_AUTH_ENVIRON.items()))
         start_time = time.monotonic()
-        result = self.run_on(worker, ["env", *env_assignments, *command], "sage", RAY_START_TIMEOUT_SECONDS)
+        result = self.run_on(worker, [*prefix, *command], "sage", RAY_START_TIMEOUT_SECONDS, token or None)
         elapsed_seconds = time.monotonic() - start_time
         if result.returncode:
             raylet_log = f"{self.context.ray_directory(worker)}/session_latest/logs/raylet.err"

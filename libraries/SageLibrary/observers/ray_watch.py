@@ -56,10 +56,14 @@ def query_lab_nodes_from_dashboard(
 
     Unlike `query_nodes`, this connects over the lab's management network and not over the cluster's network.
     """
-    token_path = config.get("cluster.auth_token_path")
-    token = read_token(Path(token_path).expanduser()) if token_path else ""
+    token = _read_configured_token(config)
     with connect_to_dashboard(lab, config, timeout_seconds) as connection:
         return _fetch_nodes_from_dashboard(connection, LOOPBACK_ADDRESS, token)
+
+
+def _read_configured_token(config: ConfigManager) -> str:
+    token_path = config.get("cluster.auth_token_path")
+    return read_token(Path(token_path).expanduser()) if token_path else ""
 
 
 def _fetch_nodes_from_dashboard(connection: socket.socket, host: str, token: str) -> list[dict[str, Any]]:
@@ -74,7 +78,7 @@ def _fetch_nodes_from_dashboard(connection: socket.socket, host: str, token: str
     return node_records
 
 
-def _fetch_nodes_from_gcs(address: str, port: int, timeout_seconds: float) -> list[dict[str, Any]]:
+def _fetch_nodes_from_gcs(address: str, port: int, token: str, timeout_seconds: float) -> list[dict[str, Any]]:
     """Fetch the list of nodes directly from the GCS, in the same format as `query_nodes`.
 
     Ray's gRPC stubs are used, so that this check shares no code with the cluster managers under test.
@@ -86,7 +90,9 @@ def _fetch_nodes_from_gcs(address: str, port: int, timeout_seconds: float) -> li
     with grpc.insecure_channel(f"{address}:{port}", options=[("grpc.enable_http_proxy", 0)]) as channel:
         try:
             reply = gcs_service_pb2_grpc.NodeInfoGcsServiceStub(channel).GetAllNodeInfo(
-                gcs_service_pb2.GetAllNodeInfoRequest(), timeout_seconds
+                gcs_service_pb2.GetAllNodeInfoRequest(),
+                timeout_seconds,
+                metadata=[("authorization", f"Bearer {token}")] if token else [],
             )
         except grpc.RpcError as error:
             raise ConnectionError(f"the GCS at {address}:{port} does not answer: {error.details()}") from error
@@ -105,7 +111,8 @@ def query_alive_nodes(
     """
     head = lab.node("head")
     if config.get("head.dashboard") is False:
-        node_records = _fetch_nodes_from_gcs(head.cluster_address, int(config.get("head.head_port")), timeout_seconds)
+        port, token = int(config.get("head.head_port")), _read_configured_token(config)
+        node_records = _fetch_nodes_from_gcs(head.cluster_address, port, token, timeout_seconds)
     else:
         node_records = query_lab_nodes_from_dashboard(lab, config, timeout_seconds)
     names_by_address = {node.cluster_address: node.name for node in lab.nodes}

@@ -9,6 +9,7 @@ import sys
 import pytest
 
 from SageLibrary.observers.metrics import scrape_metrics
+from SageLibrary.observers.ray_watch import query_alive_nodes
 from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.lab
@@ -61,3 +62,13 @@ def test_metrics_need_the_token_unless_a_node_is_told_to_skip_it(lab, cluster, t
 
     wait_for(lambda: [status("head"), status("worker-1")], ["401", "200"], 60)
     wait_for(lambda: bool(scrape_metrics(lab.node("head"), "", cluster.head.token())), True, 60)
+
+
+def test_the_suites_ask_a_gcs_without_a_dashboard_with_the_token(lab, cluster, tmp_path):
+    cluster.config.set("cluster.auth_token_path", str(tmp_path / "token"))
+    result = cluster.start_cluster()
+    assert result.success, result.message
+    assert query_alive_nodes(lab, cluster.config, 30) == {"head", "worker-1"}
+    cluster.config.unset("cluster.auth_token_path")
+    with pytest.raises(ConnectionError, match=r"(?i)token"):
+        query_alive_nodes(lab, cluster.config, 30)
