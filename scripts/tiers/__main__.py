@@ -2,14 +2,25 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import click
-from scripts.tiers.contents import CI, QUICK, SLICES, Tier, list_nightly_parts, make_nightly_tier, make_tonights_tier
+from scripts.tiers.contents import (
+    CI,
+    NEWER_RAY,
+    QUICK,
+    SLICES,
+    Tier,
+    list_nightly_parts,
+    make_nightly_tier,
+    make_tonights_tier,
+)
 from scripts.tiers.runner import INTERRUPT_SIGNALS, Runner, read_cpu_seconds
 from scripts.tiers.skipped import describe_skipped
 from scripts.tiers.steps import TestStep
@@ -25,6 +36,8 @@ RELEASED_SHARD_COUNT = 20
 def run_tier(tier: Tier, directory: Path) -> int:
     """Run a tier, print and save its summary, and return the exit status."""
     (directory / SUMMARY_FILE_NAME).unlink(missing_ok=True)
+    if os.environ.get("NEWEST"):
+        tier = replace(tier, stages=(*tier.stages, (NEWER_RAY,)))
     commit, start_time, start_cpu = describe_commit(), time.monotonic(), read_cpu_seconds()
     results = Runner(tier, directory).run()
     minutes, cpu_seconds = (time.monotonic() - start_time) / 60, read_cpu_seconds() - start_cpu

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from scripts.tiers.steps import Pytest, Step, Suites
+from scripts.tiers.steps import Experiment, Pytest, Step, Suites
 
 ROOT = Path(__file__).parents[2]
 Stage = tuple[Step, ...]
@@ -17,6 +17,10 @@ RAY_RELEASES = (
 )
 """The newest patch of each minor release that pyproject.toml allows."""
 DEFECT_SHARDS = 60
+SLICED_TAGS = ("applications", "training", "work", "failover", "upgrade", "track-record")
+"""The tags of the long suites, which run only in their slices."""
+MAIN_SUITE_TAGS = ("lifecycle", "failure", "scaling")
+WITH_TOKEN = "RAY_ENVIRONMENT:RAY_AUTH_MODE=token"  # noqa: S105 - Ray's switch, not a token
 WITH_ENGINE_LAB = "scripts/engines/with-lab.sh"
 WITH_LIBVIRT = "scripts/with-libvirt.sh"
 UML_TEST_NAMES = ("uml_*", "logind", "supervisor_service", "user_lab")
@@ -79,6 +83,7 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
     steps_by_slice: dict[str, tuple[Step, ...]] = {
         "releases": (
             integration("releases", *old_releases),
+            Step("released-suite", ("python", "-m", "tests.releases.suites")),
             suite("track-record"),
             Step("oldest", ("scripts/oldest.sh",)),
         ),
@@ -91,9 +96,10 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
         "managers": (integration("managers", "sage_cluster/test_*.py"),),
         "work": (suite("work"), suite("services")),
         "try": (integration("try", "sage_test/test_*.py"),),
-        "environment": (suite("environment"),),
+        "environment": (suite("environment"), Suites("upgrade", path="robot/upgrade.robot", exclude=())),
         "guides": (
             integration("guides", "*/test_guide_followed.py", "*/test_application_verdicts.py", "test_tutorials.py"),
+            Suites("in-chinese", path="robot/zh-CN/lifecycle.robot", exclude=()),
         ),
         "sage": (integration("sage", "test_sage_managers.py"),),
         "production": (suite("production"),),
@@ -122,6 +128,8 @@ SLICES = _make_slices()
 LINT = Step("lint", ("scripts/lint.sh",))
 INTEGRATION_SMOKE = Pytest("integration", paths=("tests/integration",), markers="smoke")
 COVERAGE_GATE = Step("coverage", ("coverage", "report"))
+NEWER_RAY = Experiment("newer-ray", ("python", "-m", "scripts.newer_ray"))
+"""The last step of every tier with NEWEST=1."""
 
 QUICK = Tier(
     "make test",
@@ -158,14 +166,17 @@ CI = Tier(
 
 
 def list_nightly_parts(day: int) -> dict[str, tuple[Stage, ...]]:
-    """Return the parts that run every night. ``day`` selects the Ray release and the planted defects."""
-    sliced_tags = ("applications", "training", "work", "failover", "upgrade", "track-record")
+    """Return the parts that run every night. ``day`` selects the Ray release, planted defects and token's suite."""
+    token_tag = MAIN_SUITE_TAGS[day % len(MAIN_SUITE_TAGS)]
     ray = RAY_RELEASES[day % len(RAY_RELEASES)]
     defects = ("sage-test", "defects", "--shard", f"{day % DEFECT_SHARDS + 1}/{DEFECT_SHARDS}")
     return {
         "checks": _in_sequence(LINT, Pytest("unit", paths=("tests/unit", "tests/simulation"), on_nodes=False)),
         # The first suites wait more than they compute, and have no tight time limits.
-        "suites": ((Suites("acceptance", exclude=("slow", *sliced_tags), is_main=True), INTEGRATION_SMOKE),),
+        "suites": (
+            (Suites("acceptance", exclude=("slow", token_tag, *SLICED_TAGS), is_main=True), INTEGRATION_SMOKE),
+            (Suites("with-a-token", include=(token_tag,), variables=(WITH_TOKEN,)),),
+        ),
         "rows": _in_sequence(
             Step("defects", defects),  # one lane: a defect's failure in a starved lab is blamed on the lab
             Suites(f"ray-{ray}", environ={"SAGE_LAB_RAY": ray}, path="robot/defaults.robot"),

@@ -16,7 +16,7 @@ from xml.etree.ElementTree import ParseError
 
 import psutil
 from scripts.tiers.contents import ROOT, WITH_ENGINE_LAB, WITH_LIBVIRT, Tier
-from scripts.tiers.steps import Status, Step, TestStep
+from scripts.tiers.steps import Experiment, Status, Step, TestStep
 from scripts.tiers.verdict import StepResult
 
 UNSET_VARIABLES = frozenset({"PYTHONDONTWRITEBYTECODE", "MAKEFLAGS", "MAKELEVEL", "SHARD", "TIER", "RERUN"})
@@ -96,6 +96,11 @@ class Runner:
 
     def _judge(self, step: Step, status: int, seconds: float) -> StepResult:
         result = StepResult(step, seconds)
+        if isinstance(step, Experiment):
+            log = self._directory / f"{step.name}.txt"
+            last_line = log.read_text("utf-8", errors="replace").strip().rpartition("\n")[2]
+            result.finding = last_line if last_line and not status else f"ended with exit status {status}; see {log}"
+            return result
         if isinstance(step, TestStep):
             result.first = self._read_statuses(step, rerun=False)
         program = step.command(self._directory)[0]

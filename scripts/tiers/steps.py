@@ -29,6 +29,11 @@ class Step:
 
 
 @dataclass(frozen=True)
+class Experiment(Step):
+    """A command that fails nothing. The last line of its output goes into the summary."""
+
+
+@dataclass(frozen=True)
 class TestStep(Step):
     """A command that gives a result for each test, and can rerun those that failed.
 
@@ -102,6 +107,7 @@ class Suites(TestStep):
     include: tuple[str, ...] = ()
     exclude: tuple[str, ...] = ("slow",)
     tests: tuple[str, ...] = ()
+    variables: tuple[str, ...] = ()
     is_main: bool = False
 
     def command(self, directory: Path) -> list[str]:
@@ -112,13 +118,18 @@ class Suites(TestStep):
             "sage-test",
             "run",
             *options,
+            *self._variable_options,
             "--outputdir",
             str(self.result_file(directory).parent),
             self.path,
         ]
 
     def rerun_command(self, directory: Path) -> list[str]:
-        return [*self.arguments, "sage-test", "rerun", str(self.result_file(directory).parent)]
+        return [*self.arguments, "sage-test", "rerun", str(self.result_file(directory).parent), *self._variable_options]
+
+    @property
+    def _variable_options(self) -> list[str]:
+        return [word for variable in self.variables for word in ("--variable", variable)]
 
     def result_file(self, directory: Path, *, rerun: bool = False) -> Path:  # noqa: ARG002 - a rerun is merged into it
         return (directory if self.is_main else directory / self.name) / "output.xml"

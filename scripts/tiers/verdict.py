@@ -14,12 +14,13 @@ class StepResult:
     """The result of a step.
 
     ``first`` has each test's status at its first attempt, and ``second`` at the rerun. ``problem`` is a failure that
-    belongs to no single test, and that no rerun can excuse.
+    belongs to no single test, and that no rerun can excuse. ``finding`` is the outcome of an experiment.
     """
 
     step: Step
     seconds: float
     problem: str = ""
+    finding: str = ""
     first: dict[str, Status] = field(default_factory=dict)
     second: dict[str, Status] = field(default_factory=dict)
 
@@ -42,6 +43,8 @@ class StepResult:
 
     @property
     def label(self) -> str:
+        if self.finding:
+            return "noted"
         return "FAILED" if self.problem or self.failed else "flaky" if self.flaky else "passed"
 
     @property
@@ -91,3 +94,5 @@ def describe_results(results: Sequence[StepResult]) -> Iterator[str]:
         yield f"{kind}: {passed} of {ran} passed at the first attempt"
     for result in results:
         yield from (f"flaky, and so a bug: {result.step.name}: {name}" for name in result.flaky)
+        if result.finding:
+            yield f"{result.step.name}, which fails nothing: {result.finding}"

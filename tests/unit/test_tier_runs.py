@@ -46,11 +46,12 @@ def project(tmp_path, monkeypatch):
         make_program(tmp_path / name, RUNNER)
     make_program(tmp_path / contents.WITH_ENGINE_LAB, '#!/bin/sh\nshift; exec "$@"\n')
     make_program(tmp_path / contents.WITH_LIBVIRT, '#!/bin/sh\nexec "$@"\n')
-    for name in (".venv/bin/sage-lab", "scripts/lint.sh", "scripts/oldest.sh", "scripts/guest.sh"):
+    for name in (".venv/bin/sage-lab", ".venv/bin/python", "scripts/lint.sh", "scripts/oldest.sh", "scripts/guest.sh"):
         make_program(tmp_path / name, "#!/bin/sh\n")
     make_program(tmp_path / "system/git", "#!/bin/sh\necho ${COMMIT:-one}\n")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PATH", f"{tmp_path}/system:/usr/bin:/bin")
+    monkeypatch.delenv("NEWEST", raising=False)
     monkeypatch.delenv("COVERAGE_PROCESS_START", raising=False)
     monkeypatch.setattr(signal, "signal", lambda *_: None)
 
@@ -70,8 +71,8 @@ def run(*arguments, **environ):
         ("ci", "-m smoke 1", "-m smoke 1", 1),
         ("ci", "coverage report 1", "", 1),
         ("ci", "make wheel 1", "", 1),
-        ("nightly suites", "sage-test run 4", "", 0),
-        ("nightly suites", "sage-test run 5", "", 1),
+        ("nightly suites", "--exclude work 6", "", 0),
+        ("nightly suites", "--exclude work 7", "", 1),
         ("nightly suites", "sage-test run 1", "sage-test rerun 1", 1),
         ("nightly checks", "tests/unit 1", "", 0),
         ("nightly checks", "tests/unit 3", "", 1),
@@ -86,9 +87,9 @@ def test_the_verdict(tier, fail, fail_again, status):
 
 
 def test_each_flaky_test_is_named():
-    output = run("nightly", "suites", FAIL="sage-test run 2").output
+    output = run("nightly", "suites", FAIL="--exclude work 2").output
     assert [line[-4:] for line in output.splitlines() if line.startswith("flaky")] == ["S: 0", "S: 1"]
-    assert "tests on nodes: 398 of 400 passed at the first attempt" in output
+    assert "tests on nodes: 598 of 600 passed at the first attempt" in output
 
 
 def test_a_skipped_rerun_excuses_nothing():
@@ -151,6 +152,23 @@ def test_the_days_ray_release_is_used_for_the_rerun_too():
     calls = [call.split()[-1] for call in Path("calls").read_text().splitlines() if "/ray-" in call]
     assert len(calls) == 2
     assert set(calls) <= set(contents.RAY_RELEASES)
+
+
+def test_a_test_that_failed_with_a_token_is_rerun_with_one():
+    run("nightly", "suites", FAIL="with-a-token 1")
+    calls = [call for call in Path("calls").read_text().splitlines() if "with-a-token" in call]
+    assert ["--variable RAY_ENVIRONMENT:RAY_AUTH_MODE=token" in call for call in calls] == [True, True]
+
+
+@pytest.mark.parametrize(
+    ("program", "finding"),
+    [("echo log; echo Ray 9 failed", "Ray 9 failed"), ("echo Traceback; exit 1", "ended with exit status 1")],
+)
+def test_a_newer_ray_is_reported_on_request_and_fails_nothing(program, finding):
+    make_program(Path(".venv/bin/python"), f"#!/bin/sh\n{program}\n")
+    assert "newer-ray" not in run("quick").output
+    assert run("quick", NEWEST="1").exit_code == 0
+    assert f"newer-ray, which fails nothing: {finding}" in Path("results/layers.txt").read_text()
 
 
 @pytest.mark.slow

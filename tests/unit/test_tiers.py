@@ -1,5 +1,6 @@
 """Every test belongs to a tier, and the tiers have what the manual says."""
 
+import re
 import shutil
 import subprocess
 import tomllib
@@ -47,6 +48,22 @@ def test_the_nights_run_every_robot_test_that_is_not_slow(select):
     everything = select(Suites("all"))
     assert len(everything) > 250
     assert everything - select(*steps(Suites, *NIGHTS)) == set()
+
+
+def test_a_slow_robot_test_runs_on_some_night_or_by_a_make_target(select):
+    recipes = [line for name in ("Makefile", "scripts/stress.sh") for line in (ROOT / name).read_text().splitlines()]
+    whole = " ".join(
+        line for line in recipes if "--exclude slow" not in line and not re.search("#|--include (?!slow)", line)
+    )
+    by_make = [Suites(path, path=path, exclude=()) for path in re.findall(r"robot/\S+\.robot", whole)]
+    assert select(Suites("all", exclude=())) - select(*steps(Suites, *NIGHTS), *by_make) == set()
+
+
+def test_each_main_suite_runs_both_with_and_without_a_token_within_three_nights(select):
+    main = select(*(Suites(name, path=f"robot/{name}.robot") for name in ("lifecycle", "failure", "scaling")))
+    nights = steps(Suites, *NIGHTS[:3])
+    assert select(*(step for step in nights if contents.WITH_TOKEN in step.variables)) == main
+    assert select(*(step for step in nights if not step.variables)) > main
 
 
 def test_the_nights_run_every_pytest_file_with_and_without_the_smoke_mark():

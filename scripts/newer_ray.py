@@ -1,0 +1,38 @@
+"""Try the newest Ray on the nodes if it is beyond the bound of pyproject.toml. The last line says what happened."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import click
+from packaging.version import Version
+
+from sage_test.running.side_by_side import _list_ray_releases
+from SageLibrary.application.spec.versions import get_supported_ray_versions
+
+RESULTS = "results/newer-ray"
+TIME_LIMIT = ("timeout", "--foreground", "--signal=INT", "--kill-after=2m", "12m")
+"""A Ray that hangs must not use up the job's time, which would fail the night."""
+SUITES = ("robot/defaults.robot", "robot/lifecycle.robot")
+
+
+def try_newer_ray() -> str:
+    """Run the suites on the newest Ray unless it is supported, and return the outcome as a sentence."""
+    try:
+        newest = max(_list_ray_releases(), key=Version)
+    except click.ClickException as error:
+        return f"no Ray was tried: {' '.join(error.message.split())}"
+    supported = get_supported_ray_versions()
+    if all(newest in bound for bound in supported if "<" in bound.operator):
+        return f"no Ray is newer than ray{supported} allows; the newest is {newest}"
+    command = [*TIME_LIMIT, "sage-test", "run", "--outputdir", RESULTS, *SUITES]
+    status = subprocess.run(command, env={**os.environ, "SAGE_LAB_RAY": newest}, check=False).returncode
+    if status:
+        return f"Ray {newest}, beyond ray{supported}, failed with exit status {status}; see {RESULTS}"
+    return f"Ray {newest}, beyond ray{supported}, passed; docs/contributing.md says how to admit it"
+
+
+if __name__ == "__main__":
+    sys.stdout.write(f"{try_newer_ray()}\n")
