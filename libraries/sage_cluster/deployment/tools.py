@@ -22,6 +22,12 @@ FETCH_PREFIX_VARIABLE = "SAGE_FETCH_PREFIX"
 """The environment variable with a command that is put before each tool, to run it where it reaches the indexes."""
 LAB_ADVICE = "a lab reaches no package index; if one is needed, run: sage-lab exec --with-index -- sage-cluster ..."
 PROGRESS_INTERVAL_SECONDS = 2.0
+UV_VERSION_ADVICE = (
+    "sage-cluster runs the uv of its own environment, not the one on PATH: let required-version admit that version; "
+    "or run 'uv export --no-dev -o pylock.toml' and name that file in deploy.requirements; "
+    "or, with a uv.lock, set UV_FROZEN=1 to deploy it unchecked"
+)
+_UV_VERSION_MISMATCH_PATTERN = re.compile(r"Required uv version `[^`]*` does not match the running version `[^`]*`")
 
 
 def run_tool(
@@ -61,6 +67,8 @@ def run_tool(
     if result.returncode:
         lines = (result.stdout + result.stderr).strip().splitlines()[-MAX_ERROR_OUTPUT_LINES:]
         output = re.sub(r"://[^/\s]*@", "://", "\n".join(lines))
+        if mismatch := _UV_VERSION_MISMATCH_PATTERN.search(output):  # uv's own advice would update another uv
+            output, error_advice = mismatch[0], UV_VERSION_ADVICE
         raise DeploymentError(f"could not {task_description}:\n{output}", where="controller", fix=error_advice)
     return result
 

@@ -495,3 +495,18 @@ def test_a_ray_that_no_index_has_is_reported_at_each_deployment(tmp_path, indexe
     for _ in range(2):
         assert len(cache.fetch_dependencies(None, node, read_requirements(["lib<2"]))) == 1
     assert sum("not checked against Ray" in message for message in messages) == 2
+
+
+def test_a_project_may_require_the_newest_uv(indexes, tmp_path):
+    tables = '[tool.uv]\nprerelease = "disallow"\nrequired-version = ">=0.14"'
+    app = make_source_project(tmp_path / "app", ["lib"], tables)
+    assert list_sent(indexes.package(requirements=[app / "pyproject.toml"])) == ["lib-2.0"]
+
+
+def test_a_project_that_requires_another_uv_is_told_what_helps(indexes, tmp_path):
+    tables = '[tool.uv]\nprerelease = "disallow"\nrequired-version = "==0.9.5"'
+    app = make_source_project(tmp_path / "app", ["lib"], tables)
+    with pytest.raises(DeploymentError, match=r"==0\.9\.5") as caught:
+        indexes.package(requirements=[app / "pyproject.toml"])
+    assert "uv export" in caught.value.fix
+    assert "self update" not in str(caught.value)
