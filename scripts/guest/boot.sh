@@ -23,7 +23,7 @@ trap 'rm -rf -- "$disks"' EXIT
 rm -rf -- "$results"
 mkdir -p "$disks/results" "$results" "$root/usr/lib/modules"
 cp --archive "$kernel"/usr/lib/uml/modules/* "$root/usr/lib/modules/"
-mke2fs -q -t ext4 -d "$root" "$disks/root.raw" 12G
+mke2fs -q -t ext4 -d "$root" "$disks/root.raw" 12G >/dev/null
 truncate --size 2G "$disks/swap.raw"
 chmod 600 "$disks/swap.raw"
 mkswap --quiet "$disks/swap.raw"

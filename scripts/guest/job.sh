@@ -6,6 +6,8 @@ set -uo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.." || exit
 [[ -n "${FRESH:-}" ]] || { echo "This script changes the system. Run: make fresh COMMANDS=guest" >&2; exit 1; }
 results=/mnt
+mount -t hostfs -o hostfs=/machine/results none "$results" || exit
+exec >>"$results/job.log" 2>&1
 failed=()
 
 step() {
@@ -31,9 +33,9 @@ check_sshd_is_left_alone() {
         systemctl --quiet disable --now ssh
 }
 
+systemctl is-system-running --wait
 if [[ ! -e "$results/first.status" ]]; then
     boot=first
-    systemctl is-system-running --wait
     step check_system
     step host_changes record "$results/before.json"
     step as_user 'sudo make lifecycle'
@@ -53,7 +55,6 @@ if [[ ! -e "$results/first.status" ]]; then
     step host_changes compare --services "$results/before.json"
 else
     boot=second
-    systemctl is-system-running --wait
     step host_changes compare --services "$results/before.json"
 fi
 ((${#failed[@]} == 0)) || printf 'FAILED: %s\n' "${failed[@]}"

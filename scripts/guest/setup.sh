@@ -39,7 +39,7 @@ chmod 700 "$home"
 
 echo guest >/etc/hostname
 printf '127.0.0.1 localhost\n127.0.1.1 guest\n' >/etc/hosts
-printf '/dev/ubda / ext4 defaults 0 0\n/dev/ubdb none swap defaults 0 0\nnone /mnt hostfs /machine/results 0 0\n' >/etc/fstab
+printf '/dev/ubda / ext4 defaults 0 0\n/dev/ubdb none swap defaults 0 0\n' >/etc/fstab
 cat >/etc/systemd/system/guest-job.service <<END
 [Unit]
 After=multi-user.target
@@ -49,10 +49,12 @@ FailureAction=poweroff
 [Service]
 Environment=FRESH=1
 ExecStart=$home/sage-cluster-lab/scripts/guest/job.sh
-StandardOutput=append:/mnt/job.log
+StandardOutput=journal+console
 StandardError=inherit
 
 [Install]
 WantedBy=multi-user.target
 END
 systemctl --quiet enable guest-job.service
+# Nobody answers an emergency shell.
+install -D -m 644 /dev/stdin /etc/systemd/system/emergency.service.d/poweroff.conf <<<$'[Service]\nExecStartPre=systemctl poweroff --force'
