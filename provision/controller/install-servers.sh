@@ -21,7 +21,7 @@ disable_services() {   # PACKAGE
         case "$file" in
             /etc/init.d/*) update-rc.d "$name" disable >/dev/null 2>&1 || true ;;   # fails for a script without runlevels
             */systemd/system/*/* | */systemd/system/*@.*) ;;
-            */systemd/system/*.@(service|socket|timer))
+            */systemd/system/*.service | */systemd/system/*.socket | */systemd/system/*.timer)
                 DPKG_MAINTSCRIPT_PACKAGE="$1" deb-systemd-helper disable "$name"
                 # An administrator's own policy may have allowed the start.
                 [[ ! -d /run/systemd/system ]] || ! systemctl --quiet is-active "$name" || systemctl stop "$name"
