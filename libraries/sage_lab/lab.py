@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -29,10 +30,12 @@ from sage_lab.state import (
     find_vagrant_project,
     get_lab_directory,
     is_lab_complete,
+    list_labs_of_root,
     lock_lab,
     names,
     read_lab_description,
     reject_lab_from_newer_release,
+    reject_lab_of_root,
     remove_lab_resources,
     sweep,
     write_json_atomically,
@@ -116,7 +119,10 @@ class Lab(compat.DeprecatedLabMixin):
             return cls._attach_to_vagrant_vms(vagrant_project, discard_progress)
         description = read_lab_description(directory) if is_lab_complete(directory.name) else None
         if description is None:
-            lab_names = ", ".join(names()) or "none"
+            reject_lab_of_root(directory.name)
+            labs_of_root = [f"{name} (root's, needs sudo)" for name in list_labs_of_root()]
+            own_labs = [name for name in names() if os.access(directory.with_name(name), os.X_OK)]
+            lab_names = ", ".join([*own_labs, *labs_of_root]) or "none"
             raise LabNotUpError(
                 f"the lab {directory.name} is not up; labs on this machine: {lab_names}",
                 where=str(directory),

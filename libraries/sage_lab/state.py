@@ -8,16 +8,18 @@ import hashlib
 import json
 import os
 import re
+import shlex
 import shutil
 import sys
+import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
-from sage_lab.errors import LabError, LabNameError, SweepError
+from sage_lab.errors import LabError, LabNameError, LabNotUpError, SweepError
 from sage_lab.ledger import Ledger, register_undo_handler
-from sage_lab.machine import kernel, lock, user_namespace
+from sage_lab.machine import capabilities, kernel, lock, signals, user_namespace
 from sage_lab.machine.namespaces import NETNS_DIRECTORY, call_on_host
 from sage_lab.provider_names import AUTO_VM_PROVIDER, VAGRANT_PROVIDER
 from sage_lab.vagrant_project import VagrantProject
@@ -91,16 +93,19 @@ def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
             fix="run the command as the user who made the lab",
         )
     reject_lab_from_newer_release(directory)
-    with lock_lab(directory):
+    with lock_lab(directory), signals.defer_termination():
         if unfinished and is_lab_complete(directory.name):
             return []
         # Machines that outlive the lab are cleaned up from the current network, where they are reachable. All other
         # machines are removed from within the host's namespaces.
-        machines_outlive_lab = (read_lab_description(directory) or {}).get("lifetime") == "own"
+        lifetime = (read_lab_description(directory) or {}).get("lifetime")
+        machines_outlive_lab = lifetime == "own"
         if (
             not machines_outlive_lab and len(Ledger(directory).read_entries()) > 1
         ):  # the first entry is just the directory
             user_namespace.become_root(get_state_directory(), call_on_host)
+            if lifetime == "boot":
+                capabilities.require_capabilities("removing this lab")
         return (
             remove_lab_resources(directory)
             if machines_outlive_lab
@@ -110,13 +115,37 @@ def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
 
 def names() -> list[str]:
     """Return the names of all labs on this machine, including partly built ones."""
-    if not get_state_directory().is_dir():
+    return _list_lab_names(get_state_directory())
+
+
+def list_labs_of_root() -> list[str]:
+    """Return the names of the labs that this user can use only with sudo. For root, there are none."""
+    if user_namespace.is_real_root():
         return []
-    return sorted(
-        path.name
-        for path in get_state_directory().iterdir()
-        if path.is_dir() and _LAB_NAME_PATTERN.fullmatch(path.name)
-    )
+    directory = get_state_directory() if os.environ.get("SAGE_LAB_HOME") else SYSTEM_STATE_DIRECTORY
+    try:
+        return [name for name in _list_lab_names(directory) if not os.access(directory / name, os.X_OK)]
+    except OSError:
+        return []
+
+
+def reject_lab_of_root(name: str) -> None:
+    """Raise LabNotUpError if root has a lab of this name. Call this once the user has turned out to have none."""
+    if name in list_labs_of_root():
+        # sudo resets PATH and drops the other variables.
+        home = [f"SAGE_LAB_HOME={get_state_directory()}"] if os.environ.get("SAGE_LAB_HOME") else []
+        command = shlex.join(["sudo", *home, f"SAGE_LAB={name}", f"{sysconfig.get_path('scripts')}/sage-lab"])
+        raise LabNotUpError(
+            f"the lab {name} belongs to root",
+            where=str((get_state_directory() if home else SYSTEM_STATE_DIRECTORY) / name),
+            fix=f"run the command with sudo: {command} ...",
+        )
+
+
+def _list_lab_names(directory: Path) -> list[str]:
+    if not directory.is_dir():
+        return []
+    return sorted(path.name for path in directory.iterdir() if path.is_dir() and _LAB_NAME_PATTERN.fullmatch(path.name))
 
 
 def list_abandoned_labs() -> list[str]:
@@ -180,7 +209,8 @@ def remove_lab_resources(directory: Path) -> list[str]:
 
     The caller must hold the lab's lock and be in the host's namespaces.
     """
-    removed_resources = Ledger(directory).undo()
+    with signals.defer_termination():
+        removed_resources = Ledger(directory).undo()
     # The directory has no ledger entry if its builder was killed before writing the first line.
     if directory.exists():
         remove_lab_directory(str(directory))

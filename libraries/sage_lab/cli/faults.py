@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import signal
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -75,6 +74,7 @@ def inject_command(
     from sage_lab.faults import inject, kind_of
     from sage_lab.faults.options import parse_duration, parse_options, resolve_options
     from sage_lab.lab import Lab
+    from sage_lab.machine.signals import interrupt_once
 
     duration_seconds = parse_duration(how_long)
     lab = Lab.attach(name)
@@ -82,31 +82,20 @@ def inject_command(
     if reserved_option_names := {"duration", "lease"} & set(fault_options):
         raise click.UsageError(f"{reserved_option_names.pop()} is not an option of a fault: use --for")
     resolve_options(kind_of(kind), fault_options)  # An option such as 'lab' would collide with a parameter of inject.
-    _interrupt_on_termination_signals()
-    with inject(lab, kind, *nodes, duration=duration_seconds, **fault_options) as fault:
+    with (
+        interrupt_once() as drop_signals,
+        inject(lab, kind, *nodes, duration=duration_seconds, **fault_options) as fault,
+    ):
         targets_text = ", ".join(fault.targets)
         try:  # includes the message, because a script may send its signal as soon as it reads it
             click.echo(f"{fault.kind} ({fault.id}) took effect on {targets_text}; healing in {duration_seconds:g} s")
             wait_while(lambda: fault.active, Deadline(duration_seconds), interval_seconds=0.2)
+            drop_signals()
         except KeyboardInterrupt:
-            click.echo("interrupted: healing now", err=True)
+            with contextlib.suppress(OSError):  # the terminal may be gone
+                click.echo("interrupted: healing now", err=True)
         heal_seconds = fault.heal()
     click.echo(f"healed in {heal_seconds:.1f} s")
-
-
-def _interrupt_on_termination_signals() -> None:
-    """Treat SIGTERM and SIGHUP like Ctrl-C until the command ends. Under nohup, SIGHUP stays ignored."""
-
-    def handle_hangup(*_: object) -> None:
-        signal.signal(signal.SIGHUP, signal.SIG_IGN)  # a closing terminal may send another one during healing
-        raise KeyboardInterrupt
-
-    context = click.get_current_context()
-    previous_term_handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
-    context.call_on_close(lambda: signal.signal(signal.SIGTERM, previous_term_handler))
-    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
-        previous_hangup_handler = signal.signal(signal.SIGHUP, handle_hangup)
-        context.call_on_close(lambda: signal.signal(signal.SIGHUP, previous_hangup_handler))
 
 
 @faults.command("active")

@@ -140,10 +140,10 @@ def down(name: str | None) -> None:
       sage-lab down
       sage-lab down --name lab-3fa2c1
     """
-    from sage_lab.state import default_name, find_vagrant_project, sweep
+    from sage_lab.state import default_name, find_vagrant_project
 
     name = name or default_name()
-    _print_removed_resources({name: sweep(name)})
+    _print_removed_resources({name: _sweep_named_lab(name)})
     if find_vagrant_project(name):
         click.echo("the machines of 'vagrant up' stay; 'vagrant destroy -f' removes them", err=True)
 
@@ -169,7 +169,7 @@ def sweep_command(name: str | None, everything: bool) -> None:
     if everything and name is not None:
         raise click.UsageError("--all and --name are mutually exclusive")
     if not everything:
-        _print_removed_resources({name or default_name(): sweep(name)})
+        _print_removed_resources({name or default_name(): _sweep_named_lab(name)})
         return
     swept_resources_by_lab: dict[str, list[str]] = {}
     errors: list[LabError] = []
@@ -243,6 +243,7 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
     """
     from sage_lab.cli.tables import print_findings
     from sage_lab.doctor import container, packages, vm
+    from sage_lab.machine.capabilities import SYS_ADMIN, list_missing_capabilities
     from sage_lab.machine.user_namespace import is_real_root
     from sage_lab.topology import Topology
 
@@ -251,6 +252,8 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
     requested_topology = Topology.load(topology) if topology else Topology.of(2 if workers is None else workers)
     if os.environ.get("SAGE_ACCELERATION") == "kvm":
         findings = vm.check_kvm_requirements(requested_topology)
+    elif is_real_root() and list_missing_capabilities([SYS_ADMIN]):  # the VM checks would fail with wrong advice
+        findings = container.check_requirements(requested_topology)
     else:
         findings = (
             container.check_requirements(requested_topology) + vm.check_requirements(requested_topology)
@@ -279,6 +282,16 @@ def vagrantfile_command() -> None:
     from sage_cli.data import get_bundled_path
 
     print_json({"vagrantfile": str(get_bundled_path("Vagrantfile")), "python": sys.executable})
+
+
+def _sweep_named_lab(name: str | None) -> list[str]:
+    """Remove a lab. If only root has one of that name, raises LabNotUpError instead of reporting a success."""
+    from sage_lab.state import get_lab_directory, reject_lab_of_root, sweep
+
+    directory = get_lab_directory(name)
+    if not os.access(directory, os.X_OK):
+        reject_lab_of_root(directory.name)
+    return sweep(name)
 
 
 def _print_removed_resources(swept_resources_by_lab: dict[str, list[str]]) -> None:

@@ -12,7 +12,7 @@ import psutil
 
 from sage_lab.doctor.finding import Finding
 from sage_lab.errors import LabError, MissingProgramError
-from sage_lab.machine import apt, cgroups, commands, kernel, namespaces
+from sage_lab.machine import apt, capabilities, cgroups, commands, kernel, namespaces
 from sage_lab.state import get_state_directory, list_abandoned_labs
 from sage_lab.topology import GIB, MIB, Topology
 
@@ -58,6 +58,9 @@ def _make_finding(check_name: str, is_ok: bool, detail: str, fix: str) -> Findin
 
 def _check_running_as_root() -> Finding:
     uid = os.geteuid()
+    if uid == 0 and (missing_capabilities := capabilities.list_missing_capabilities()):
+        detail = f"user 0, but without {' and '.join(missing_capabilities)}"
+        return _make_finding("root", False, detail, capabilities.PRIVILEGED_CONTAINER_ADVICE)
     return _make_finding("root", uid == 0, f"user {uid}", "run the lab's commands with sudo")
 
 

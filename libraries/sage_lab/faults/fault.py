@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import secrets
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from enum import StrEnum
 from types import TracebackType
@@ -20,6 +21,7 @@ from sage_lab.faults.kinds import Injector, Kind
 from sage_lab.faults.lease import cancel_heal_timer, start_heal_timer
 from sage_lab.faults.record import FaultRecord
 from sage_lab.lab import Lab
+from sage_lab.machine.signals import defer_termination
 
 Result = TypeVar("Result")
 EFFECT_TIMEOUT_SECONDS = 15.0
@@ -29,6 +31,7 @@ MEMORY_FILL_BYTES_PER_SECOND = 100_000_000
 The speed is low because the first access to each page is slow in a virtual machine.
 """
 _PROBE_INTERVAL_SECONDS = 0.05
+_TURN_TIMEOUT_SECONDS = 30.0
 
 
 class FaultState(StrEnum):
@@ -162,10 +165,13 @@ class Fault(DeprecatedFaultMixin):
         injector, plans, auto_heal_delay_seconds = self._injector, self.record.plans, self.record.lease
         self._state = FaultState.INJECTED
         try:
-            injection_times = run_in_parallel(
-                self.targets,
-                lambda node: injector.inject(self.lab, node, self.id, plans[node], auto_heal_delay_seconds),
-            )
+            with self._change_undisturbed():  # a healing that overtook the injection would leave the fault in place
+                if not self.active:
+                    raise self._make_not_effective_error(", ".join(self.targets), "it was healed before it began")  # noqa: TRY301
+                injection_times = run_in_parallel(
+                    self.targets,
+                    lambda node: injector.inject(self.lab, node, self.id, plans[node], auto_heal_delay_seconds),
+                )
             self.injected_at = dict(zip(self.targets, injection_times, strict=True))
             memory_fill_seconds = (
                 max((plan.get("bytes", 0) for plan in plans.values()), default=0) / MEMORY_FILL_BYTES_PER_SECOND
@@ -207,9 +213,27 @@ class Fault(DeprecatedFaultMixin):
 
         ``timeout`` is in seconds, and is multiplied by ``lab.slowdown`` to allow for slow machines. If a target does
         not recover in time, the fault stays active, and FaultNotHealedError is raised with the last problem observed.
+
+        In the main thread, Ctrl-C, SIGTERM and SIGHUP take effect only after the healing.
         """
         if not self.active:
             return 0.0
+        with self._change_undisturbed():
+            return self._heal_targets(timeout) if self.active else 0.0
+
+    def undo(self) -> None:
+        """Undo the fault without checking that its targets recover. It is safe to call this more than once."""
+        with self._change_undisturbed():
+            run_in_parallel(self.targets, self._undo_on_node)
+
+    @contextlib.contextmanager
+    def _change_undisturbed(self) -> Iterator[None]:
+        """Keep signals and other processes out of a ``with`` block. At a logout, the lease heals too."""
+        deadline = Deadline(_TURN_TIMEOUT_SECONDS * self.lab.slowdown)
+        with defer_termination(), record.take_turn(self.lab.directory, self.id, deadline):
+            yield
+
+    def _heal_targets(self, timeout: float) -> float:
         started_at = self._log_event("heal")
         deadline = Deadline(timeout * self.lab.slowdown)
         run_in_parallel(self.targets, lambda node: self._heal_node(node, deadline))
@@ -219,10 +243,6 @@ class Fault(DeprecatedFaultMixin):
         record.remove(self.lab.directory, self.id)
         cancel_heal_timer(self.lab.directory, self.id)
         return heal_seconds
-
-    def undo(self) -> None:
-        """Undo the fault without checking that its targets recover. It is safe to call this more than once."""
-        run_in_parallel(self.targets, self._undo_on_node)
 
     @property
     def _injector(self) -> Injector:

@@ -15,6 +15,7 @@ from sage_lab.faults.errors import FaultNotHealedError, FaultOptionError, FaultU
 from sage_lab.faults.fault import Fault
 from sage_lab.faults.options import resolve_options
 from sage_lab.lab import Lab
+from sage_lab.machine.signals import defer_termination
 
 LEASE = 300.0
 """The default number of seconds after which a fault heals automatically. A longer ``duration`` overrides it."""
@@ -66,17 +67,18 @@ def heal_all(lab: Lab, timeout: float = 30.0, *, only: Collection[str] = ()) -> 
     """
     healed_faults: list[Fault] = []
     errors: list[LabError] = []
-    faults = [candidate for candidate in active(lab)[::-1] if not only or candidate.id in only]
-    if len(faults) > 1:  # undo all first: one fault can fail the recovery check of another on the same node
+    with defer_termination():
+        faults = [candidate for candidate in active(lab)[::-1] if not only or candidate.id in only]
+        if len(faults) > 1:  # undo all first: one fault can fail the recovery check of another on the same node
+            for fault in faults:
+                with suppress(LabError, OSError):  # heal() below retries and reports the error
+                    fault.undo()
         for fault in faults:
-            with suppress(LabError, OSError):  # heal() below retries and reports the error
-                fault.undo()
-    for fault in faults:
-        try:
-            fault.heal(timeout)
-            healed_faults.append(fault)
-        except LabError as error:
-            errors.append(error)
-    if errors:
-        raise FaultNotHealedError("\n".join(str(error) for error in errors), where=f"lab {lab.name}")
+            try:
+                fault.heal(timeout)
+                healed_faults.append(fault)
+            except LabError as error:
+                errors.append(error)
+        if errors:
+            raise FaultNotHealedError("\n".join(str(error) for error in errors), where=f"lab {lab.name}")
     return healed_faults

@@ -6,12 +6,16 @@ are written before the fault is injected.
 
 from __future__ import annotations
 
+import contextlib
+import fcntl
 import json
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY, FORMAT_VERSION_KEY, UPGRADE_ADVICE, describe_unsupported_format
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.faults.catalogue import FaultKind
 from sage_lab.faults.errors import FaultError
 from sage_lab.faults.kinds import Plan
@@ -52,6 +56,27 @@ def remove(lab_directory: Path, fault_id: str) -> None:
 
 def is_active(lab_directory: Path, fault_id: str) -> bool:
     return get_record_path(lab_directory, fault_id).exists()
+
+
+@contextlib.contextmanager
+def take_turn(lab_directory: Path, fault_id: str, deadline: Deadline) -> Iterator[None]:
+    """Wait until nobody else injects or heals the fault, and make them wait until the ``with`` block ends.
+
+    At the deadline the block runs anyway, so that a suspended process cannot prevent a healing.
+    """
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(FileNotFoundError):  # it is healed
+            file = stack.enter_context(get_record_path(lab_directory, fault_id).open("rb"))
+            wait_while(lambda: not _try_lock(file), deadline)
+        yield
+
+
+def _try_lock(file: BinaryIO) -> bool:
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
 
 
 def read_all(lab_directory: Path) -> list[FaultRecord]:

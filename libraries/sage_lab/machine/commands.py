@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import IO
 
 from sage_lab.errors import CommandTimeoutError, HostCommandError, MissingProgramError
-from sage_lab.machine import apt, lock
+from sage_lab.machine import apt, lock, signals
 from sage_lab.model import Completed
 
 PACKAGE_BY_PROGRAM = {
@@ -44,6 +44,7 @@ OPTIONAL_PACKAGE_BY_PROGRAM = {
 
 DEFAULT_UMASK = 0o022
 """The umask for files that the lab creates. It lets all users on the nodes read them."""
+_MAX_RUNS_UNDER_SIGNALS = 5
 
 log = logging.getLogger(__name__)
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -105,7 +106,35 @@ def run_unchecked(
     By default, the command inherits every lab lock that this process holds. Pass ``inherit_locks=False`` for a command
     that runs on a node. Otherwise, the command could inherit another thread's lock and keep it locked after that thread
     has finished.
+
+    While termination signals are deferred, Ctrl-C does not reach the command, and it is run again if such a signal
+    kills it. A logout sends those to every process.
     """
+    for _ in range(_MAX_RUNS_UNDER_SIGNALS):
+        result = _run_once(
+            argv,
+            stdin=stdin,
+            timeout=timeout,
+            output_path=output_path,
+            on_timeout=on_timeout,
+            inherit_locks=inherit_locks,
+            environment=environment,
+        )
+        if -result.returncode not in signals.TERMINATION_SIGNALS or not signals.is_termination_deferred():
+            break
+    return result
+
+
+def _run_once(
+    argv: Sequence[str],
+    *,
+    stdin: str | None,
+    timeout: float,
+    output_path: Path | None,
+    on_timeout: Callable[[], None] | None,
+    inherit_locks: bool,
+    environment: Mapping[str, str] | None,
+) -> Completed:
     wrapped_argv = wrap_with_parent_death_signal([find_program(argv[0]), *argv[1:]])
     started_at = time.monotonic()
     with contextlib.ExitStack() as exit_stack:
@@ -124,6 +153,7 @@ def run_unchecked(
             env={"PATH": SYSTEM_PATH, "LC_ALL": "C.UTF-8", **(environment or {})},
             pass_fds=lock.get_held_lock_descriptors() if inherit_locks else (),
             umask=DEFAULT_UMASK,
+            start_new_session=signals.is_termination_deferred(),
         )
         try:
             returncode = process.wait(timeout)

@@ -11,13 +11,13 @@ import contextlib
 import functools
 import os
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ParamSpec, TypeVar
 
 from sage_lab.errors import LabError, NotRootError
-from sage_lab.machine import detached, kernel, user_namespace
+from sage_lab.machine import capabilities, detached, kernel, user_namespace
 
 Result = TypeVar("Result")
 Parameters = ParamSpec("Parameters")
@@ -42,14 +42,15 @@ class _SavedNamespaces:
     host: NamespaceDescriptors | None = None
 
 
-def require_root(action: str) -> None:
-    """Raise NotRootError unless this process is root."""
+def require_root(action: str, needed_capabilities: Sequence[str] = capabilities.LAB_CAPABILITIES) -> None:
+    """Raise NotRootError unless this process is root and has the capabilities."""
     if os.geteuid() != 0:
         raise NotRootError(
             f"{action} needs root, this is user {os.geteuid()}",
             where="container lab",
             fix="run it with sudo, or use --provider uml, which needs no root",
         )
+    capabilities.require_capabilities(action, needed_capabilities)
 
 
 def enter_lab_namespaces(netns_path: Path | None, hosts_file: Path, labs_directory: Path) -> None:
@@ -61,7 +62,7 @@ def enter_lab_namespaces(netns_path: Path | None, hosts_file: Path, labs_directo
 
     Raises LabError if /etc/hosts does not exist or the caller is not root.
     """
-    require_root("entering the lab's network")
+    require_root("entering the lab's network", [capabilities.SYS_ADMIN])
     if not Path("/etc/hosts").exists():
         raise LabError(
             "a lab replaces this machine's hosts file, but there is none",

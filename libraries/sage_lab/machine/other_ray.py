@@ -14,32 +14,39 @@ from sage_lab.machine import commands, lock
 RAY_CACHE_DIRECTORY = Path("/var/cache/sage-lab")
 _INSTALLED_MARKER_FILE_NAME = "complete"
 _INSTALL_TIMEOUT_SECONDS = 900.0
+_PRINT_VERSIONS_SCRIPT = "import importlib.metadata as m, platform; print(m.version('ray'), platform.python_version())"
 
 
-def get_python_environment_path(release: str) -> str:
+def get_python_environment_path(release: str, lab_environment: str = sys.prefix) -> str:
     """Return the path of the Python environment for a Ray release, even if it is not installed yet.
 
-    Each Python version has a separate environment.
+    Each Python version has a separate environment. ``lab_environment`` is the one that the nodes have mounted.
     """
+    ray_version, python_version = _read_ray_and_python_versions(lab_environment)
+    return lab_environment if release == ray_version else f"{RAY_CACHE_DIRECTORY}/ray-{release}-python{python_version}"
+
+
+def _read_ray_and_python_versions(environment: str) -> tuple[str, str]:
     from importlib.metadata import version  # noqa: PLC0415 - only needed here
 
-    return (
-        sys.prefix
-        if release == version("ray")
-        else f"{RAY_CACHE_DIRECTORY}/ray-{release}-python{platform.python_version()}"
-    )
+    if environment == sys.prefix:
+        return version("ray"), platform.python_version()
+    output = commands.run([f"{environment}/bin/python", "-I", "-c", _PRINT_VERSIONS_SCRIPT]).stdout
+    ray_version, python_version = output.split()[-2:]
+    return ray_version, python_version
 
 
-def install(release: str) -> None:
+def install(release: str, lab_environment: str = sys.prefix) -> None:
     """Install a Ray release with pip unless it is already cached. Raises LabError if pip fails."""
-    directory = Path(get_python_environment_path(release))
-    if directory == Path(sys.prefix):
+    directory = Path(get_python_environment_path(release, lab_environment))
+    if directory == Path(lab_environment):
         return
     RAY_CACHE_DIRECTORY.mkdir(mode=0o755, parents=True, exist_ok=True)
     with lock.hold_file_lock(directory.with_name(f"{directory.name}.lock"), timeout_seconds=_INSTALL_TIMEOUT_SECONDS):
         if (directory / _INSTALLED_MARKER_FILE_NAME).exists():
             return
-        commands.run([sys.executable, "-m", "venv", "--clear", str(directory)])
+        python = sys.executable if lab_environment == sys.prefix else f"{lab_environment}/bin/python"
+        commands.run([python, "-m", "venv", "--clear", str(directory)])
         argv = [f"{directory}/bin/pip", "install", "--quiet", "--disable-pip-version-check", f"ray[default]=={release}"]
         result = commands.run_unchecked(argv, timeout=_INSTALL_TIMEOUT_SECONDS, environment=os.environ)
         if result.returncode != 0:

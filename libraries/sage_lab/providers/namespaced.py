@@ -19,6 +19,7 @@ from sage_lab.model import Completed, NodeHealth, State
 from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Machine, Provider, sshd
 from sage_lab.providers.container.layers import FileSystemLayers
+from sage_lab.state import read_lab_description
 from sage_lab.topology import Topology
 
 Result = TypeVar("Result")
@@ -90,8 +91,14 @@ class BaseContainerProvider(Provider):
         self.ray_environment_path = other_ray.get_python_environment_path(topology.ray) if topology.ray else sys.prefix
         """The path of the Python environment from which the nodes run Ray.
 
-        The lab's helper programs on the nodes use this process's environment instead.
+        The lab's helper programs on the nodes use `environment_path` instead.
         """
+
+    @property
+    def environment_path(self) -> str:
+        """The Python environment that the nodes have mounted: that of the process which built the lab."""
+        build_settings = (read_lab_description(self.directory) or {}).get("made_of", {})
+        return str(build_settings.get("environment", [sys.prefix])[0])
 
     def get_build_settings(self) -> Mapping[str, Any]:
         return {"environment": [sys.prefix, sys.base_prefix]}
@@ -110,8 +117,8 @@ class BaseContainerProvider(Provider):
 
     def install_ray_release(self, release: str) -> str:
         """Install a Ray release into a directory that all nodes share, and return that directory."""
-        other_ray.install(release)
-        return other_ray.get_python_environment_path(release)
+        other_ray.install(release, self.environment_path)
+        return other_ray.get_python_environment_path(release, self.environment_path)
 
     def create_ssh_keys(self) -> tuple[str, list[str]]:
         """Create all SSH keys. Returns the public key of the cluster's user, and the nodes' public host keys."""
@@ -138,8 +145,8 @@ class BaseContainerMachine(Machine):
 
     @property
     def python(self) -> str:
-        """The path of the current Python interpreter, which is mounted at the same path on the node."""
-        return f"{sys.prefix}/bin/python"
+        """The path of the lab's Python interpreter, which is the same on this machine and on the node."""
+        return f"{self.provider.environment_path}/bin/python"
 
     @runs_in_host_namespaces
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
@@ -150,8 +157,20 @@ class BaseContainerMachine(Machine):
         except CommandTimeoutError as error:
             raise CommandTimeoutError.on(self.name, argv, timeout) from error
         if result.returncode != 0:
-            self._require_state("running", "run a command")
+            pid = self._require_state("running", "run a command")
+            if argv[0] == self.python:
+                self._require_python_environment(pid)
         return Completed(tuple(argv), result.returncode, result.stdout, result.stderr)
+
+    def _require_python_environment(self, pid: int) -> None:
+        """Raise LabError if the node's mount of the environment is empty. A new one at that path does not fill it."""
+        mount_point = Path(f"/proc/{pid}/root{self.provider.environment_path}")
+        if mount_point.is_dir() and not (mount_point / "bin").exists():
+            raise LabError(
+                "the lab's nodes run from this Python environment, which was removed after the lab was built",
+                where=self.provider.environment_path,
+                fix=self.provider.get_start_command(),
+            )
 
     @runs_in_host_namespaces
     def health(self) -> NodeHealth:

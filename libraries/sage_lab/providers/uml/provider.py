@@ -13,7 +13,7 @@ from typing import Any, ClassVar
 from sage_cli.data import get_bundled_path
 from sage_lab import files
 from sage_lab.errors import LabError, NodeNotReadyError
-from sage_lab.machine import box_scripts, cgroups, commands, user_namespace
+from sage_lab.machine import box_scripts, capabilities, cgroups, commands, user_namespace
 from sage_lab.machine.namespaces import call_on_host, runs_in_host_namespaces
 from sage_lab.model import Completed, LabNode
 from sage_lab.progress import ProgressCallback, report_step
@@ -104,6 +104,8 @@ class UmlProvider(ContainerProvider):
 
     def prepare(self, report: ProgressCallback) -> None:
         """Build the kernel and the base disk unless they already exist. Raises HostCommandError."""
+        if user_namespace.is_real_root():  # fails before a build that takes minutes
+            self.acquire_privileges()
         if not are_kernel_and_disk_built():
             report("building the kernel and the disk from Debian's packages, once; it takes a few minutes")
             script = get_bundled_path("provision/uml/prepare.sh")
@@ -148,6 +150,7 @@ class UmlProvider(ContainerProvider):
     def acquire_privileges(self) -> None:
         """Become root, in a user namespace if necessary. Raises LabError if that is not possible."""
         user_namespace.become_root(self.directory.parent, call_on_host)
+        capabilities.require_capabilities("this kind of lab")
 
     def get_machine_directory(self, node: LabNode) -> Path:
         """Return the host directory with a node's disks and settings. The node's container mounts it at /machine."""
