@@ -30,7 +30,9 @@ disable_services() {   # PACKAGE
     done < <(dpkg-query --listfiles "$1")
     # From release 256 on, systemd makes sockets of its own for an installed sshd at each boot, one of them for a hypervisor.
     if [[ "$1" == openssh-server && -x /usr/lib/systemd/system-generators/systemd-ssh-generator ]]; then
-        systemctl --quiet --no-reload mask sshd-unix-local.socket sshd-vsock.socket
+        for name in sshd-unix-local sshd-vsock; do
+            [[ -e "/etc/systemd/system/$name.socket" ]] || ln -s /dev/null "/etc/systemd/system/$name.socket"   # a mask
+        done
     fi
 }
 finish() {

@@ -9,6 +9,10 @@
 # Python packages have the versions of constraints.txt; with NEWEST=1, the newest that pyproject.toml allows.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+# Called with sudo, and not by make: that shell gives the new files to the clone's owner.
+if [[ $EUID -eq 0 && "${SUDO_UID:-0}" != 0 && -z "${_SAGE_HANDED_BACK:-}" && "$(stat -c %u .)" == "$SUDO_UID" ]]; then
+    exec scripts/make-shell.sh -c 'provision/controller/install.sh "$@"' - "$@"
+fi
 extra="${1:-}"
 machines=""
 [[ "$extra" != vm && "$extra" != uml ]] || { machines="$extra" extra=""; }

@@ -27,7 +27,7 @@ NOT_COMPARED = (
     # Logs, and the records of apt, systemd and sudo, which any installation or login changes.
     *("/var/log", "/var/backups", "/var/cache/apt", "/var/cache/debconf", "/var/cache/ldconfig", "/etc/ld.so.cache"),
     *("/var/lib/apt", "/var/lib/dpkg", "/var/lib/ucf", "/var/lib/systemd", "/etc/alternatives"),
-    *("/run/log", "/run/systemd", "/run/udev", "/run/user", "/run/sudo", "/run/utmp"),
+    *("/run/log", "/run/systemd", "/run/udev", "/run/user", "/run/sudo", "/run/utmp", "/run/adduser"),
     # Compared as users and groups.
     *(f"/etc/{name}{backup}" for name in ("passwd", "group", "shadow", "gshadow") for backup in ("", "-")),
 )

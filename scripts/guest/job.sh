@@ -25,7 +25,7 @@ check_system() {
 check_all_passed() {   # OUTPUT.XML: a skipped test would not fail the run
     grep --text -E '<stat pass="[1-9][0-9]*" fail="0" skip="0">All Tests' "$1"
 }
-check_user_owns_clone() { ! find . -not -user someone | head | grep .; }
+check_user_owns_clone() { ! grep --max-count 10 . <<<"$(find . -not -user someone)"; }
 check_sshd_is_left_alone() {
     systemctl --quiet enable --now ssh &&
         as_user 'sudo provision/controller/install-servers.sh openssh-server' &&
@@ -49,7 +49,7 @@ if [[ ! -e "$results/first.status" ]]; then
     step as_user '.venv/bin/pip install --quiet pytest'
     step as_user 'sudo .venv/bin/pytest -q tests/integration/sage_lab/test_{lab_{nodes,memory,sweep},fault_kinds}.py'
     cp --recursive results "$results/"
-    step as_user 'git clean -xdfq && test -z "$(git status --porcelain --ignored)"'
+    step as_user 'git clean -xdfq 2>&1 | tail;  test -z "$(git status --porcelain --ignored)"'
     step as_user 'sudo provision/controller/install-servers.sh postgresql redis-server'
     step check_sshd_is_left_alone
     step host_changes compare --services "$results/before.json"

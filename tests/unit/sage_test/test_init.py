@@ -55,7 +55,8 @@ def test_the_workflow_installs_runc_only_where_docker_has_not_brought_it(tmp_pat
     make_program(tmp_path / "sudo", '#!/bin/sh\necho "$@"\n')
     environment = {"PATH": str(tmp_path), "SOURCE": "a.whl"}
     output = subprocess.check_output(["/bin/bash", "-ec", script], cwd=tmp_path, env=environment, text=True)
-    installed = output.splitlines()[-1].split()
+    (installed,) = (line.split() for line in output.splitlines() if line.startswith("apt-get install"))
+    assert "openssh-server" not in installed
     assert "tini" in installed
     assert ("runc" in installed) is not has_runc
 
