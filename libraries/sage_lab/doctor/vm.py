@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import re
 import shutil
 import socket
 from dataclasses import replace
@@ -28,6 +30,12 @@ from sage_lab.providers.vagrant.box import BOX_BUILD_SCRIPT
 from sage_lab.topology import GIB, MIB, Topology
 
 LIBVIRT_SOCKET = Path("/run/libvirt/libvirt-sock")
+MODULAR_LIBVIRT_SOCKET = Path("/run/libvirt/virtqemud-sock")
+"""The socket of a host that runs one daemon for each driver instead of libvirtd."""
+LIBVIRT_NETWORK_CONFIG = Path("/etc/libvirt/network.conf")
+UFW_CONFIG = Path("/etc/ufw/ufw.conf")
+DOCKER_BRIDGE = Path("/sys/class/net/docker0")
+BRIDGE_FILTER_SETTING = Path("/proc/sys/net/bridge/bridge-nf-call-iptables")
 HASHICORP_VAGRANT_DIRECTORY = Path("/opt/vagrant")
 """The installation directory of HashiCorp's build of Vagrant, which ignores plugins installed with apt."""
 REQUIRED_DISK_BYTES_PER_NODE = 4 * GIB
@@ -61,6 +69,7 @@ def check_requirements(topology: Topology) -> list[Finding]:
         check_vagrant_box(),
         check_kvm(),
         *check_libvirt_host(topology),
+        *find_firewall_conflicts(),
         check_user_mode_linux(),
     ]
 
@@ -77,6 +86,7 @@ def check_kvm_requirements(topology: Topology) -> list[Finding]:
         check_vagrant_box(),
         check_kvm(),
         *check_libvirt_host(topology),
+        *find_firewall_conflicts(),
         *namespace_findings,
     ]
 
@@ -95,7 +105,12 @@ def check_rootless_and_vagrant_requirements(topology: Topology) -> list[Finding]
 
     The checks boot test kernels, but change nothing.
     """
-    return [*check_rootless_requirements(topology), *_run_vagrant_checks(), _check_free_disk_space(topology)]
+    return [
+        *check_rootless_requirements(topology),
+        *_run_vagrant_checks(),
+        *find_firewall_conflicts(),
+        _check_free_disk_space(topology),
+    ]
 
 
 def check_rootless_requirements(topology: Topology) -> list[Finding]:
@@ -258,21 +273,56 @@ def check_vm_memory(topology: Topology, available_bytes: int) -> Finding:
 
 
 def check_libvirtd() -> Finding:
-    try:
-        with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(2.0)
-            connection.connect(str(LIBVIRT_SOCKET))
-    except PermissionError:
-        return _make_finding("libvirtd", False, f"this user may not use {LIBVIRT_SOCKET}", _LIBVIRT_GROUP_ADVICE)
-    except OSError as error:
-        install_command = "apt-get install libvirt-daemon-system && systemctl enable --now libvirtd"
-        return _make_finding("libvirtd", False, f"{LIBVIRT_SOCKET}: {error.strerror or error}", install_command)
+    """Check that libvirt answers this user, through libvirtd or through the modular daemons."""
+    failures = []
+    for path in (MODULAR_LIBVIRT_SOCKET, LIBVIRT_SOCKET):
+        try:
+            with socket.socket(socket.AF_UNIX) as connection:
+                connection.settimeout(2.0)
+                connection.connect(str(path))
+            break
+        except PermissionError:
+            return _make_finding("libvirtd", False, f"this user may not use {path}", _LIBVIRT_GROUP_ADVICE)
+        except OSError as error:
+            failures.append(f"{path}: {error.strerror or error}")
+    else:
+        start_command = (
+            "systemctl enable --now virtqemud.socket virtnetworkd.socket virtstoraged.socket"
+            if shutil.which("virtqemud", path=commands.SYSTEM_PATH)
+            else "apt-get install libvirt-daemon-system && systemctl enable --now libvirtd"
+        )
+        return _make_finding("libvirtd", False, "; ".join(reversed(failures)), start_command)
     # With polkit, everybody can connect to the socket, so test access with a real request.
     has_access, detail = search_command_output(["virsh", "--connect", "qemu:///system", "uri"], "qemu:///system")
     fix = (
         _LIBVIRT_GROUP_ADVICE if shutil.which("virsh", path=commands.SYSTEM_PATH) else "apt-get install libvirt-clients"
     )
-    return _make_finding("libvirtd", has_access, f"{LIBVIRT_SOCKET} answers" if has_access else detail, fix)
+    return _make_finding("libvirtd", has_access, f"{path} answers" if has_access else detail, fix)
+
+
+def find_firewall_conflicts() -> list[Finding]:
+    """Return a failed check if libvirt's nftables rules cannot admit the guests' traffic past ufw or Docker.
+
+    A packet must pass every table, and only libvirt's iptables backend writes into the tables of those two.
+    """
+    # Without a setting, the commented line shows the default of this build. Before libvirt 10.4 there is no file.
+    backends = re.findall(r'^(#?)\s*firewall_backend\s*=\s*"(\w+)"', _read_if_allowed(LIBVIRT_NETWORK_CONFIG), re.M)
+    if not backends or min(backends)[1] != "nftables":
+        return []
+    if re.search(r"^ENABLED=yes", _read_if_allowed(UFW_CONFIG), re.M):
+        problem = "ufw can drop the machines' DHCP requests"
+    elif DOCKER_BRIDGE.exists() and _read_if_allowed(BRIDGE_FILTER_SETTING).strip() == "1":
+        problem = "Docker's rules can drop the traffic between the machines"
+    else:
+        return []
+    fix = f'set firewall_backend = "iptables" in {LIBVIRT_NETWORK_CONFIG}, then restart libvirtd or virtnetworkd'
+    return [_make_finding("firewall", False, f"libvirt uses nftables, so {problem}", fix)]
+
+
+def _read_if_allowed(path: Path) -> str:
+    with contextlib.suppress(OSError):
+        return path.read_text(encoding="utf-8", errors="replace")
+    return ""
 
 
 def _check_free_disk_space(topology: Topology) -> Finding:

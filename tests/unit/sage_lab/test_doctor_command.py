@@ -67,6 +67,7 @@ def test_a_runner_that_demands_kvm_fails_on_each_missing_requirement(monkeypatch
 def test_a_missing_virsh_is_not_blamed_on_the_users_groups(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(vm, "LIBVIRT_SOCKET", "socket")
+    monkeypatch.setattr(vm, "MODULAR_LIBVIRT_SOCKET", "absent")
     monkeypatch.setattr("sage_lab.machine.commands.SYSTEM_PATH", str(tmp_path))
     with socket.create_server("socket", family=socket.AF_UNIX):
         assert vm.check_libvirtd().fix == "apt-get install libvirt-clients"
