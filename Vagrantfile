@@ -48,10 +48,19 @@ if (boots || command == "destroy" || lacks_records) && !$sage_lock
     program = ["setpriv", "--pdeathsig", "KILL", python, "-m", "sage_lab.cli.before_vagrant_up"]
     system(environment, *program, dotfiles, *options, out: :err) || abort
   end
-  prepare.call(*(boots ? [] : ["--reconcile-only"])) if locked
+  prepare.call(*("--reconcile-only" unless boots), *("--before-destroy" if command == "destroy")) if locked
   $sage_lock.close if lacks_records
-  at_exit { prepare.call("--reconcile-only") } if command == "destroy"
+  if command == "destroy"
+    # The plugin deletes disks by their names, also those that another machine uses, and has no setting against that.
+    # So it removes only the machines, and the last step removes the disks that are provably theirs alone.
+    require "libvirt"
+    Libvirt::StorageVol.prepend(Module.new { def delete(*); end })
+    at_exit { prepare.call("--reconcile-only") }
+  end
 end
+
+# `destroy` fails if somebody's machine has the name that a missing one would have.
+unused_prefix = "sage-lab.unused_"
 
 lab = JSON.parse(File.read("#{own}/settings.json")) if File.exist?("#{own}/settings.json")
 
@@ -85,8 +94,7 @@ Vagrant.configure("2") do |config|
   unless lab
     made = Dir["#{dotfiles}/machines/*"].map { |path| File.basename(path) }
     (%w[head worker-1 worker-2] | made).each { |name| config.vm.define name }
-    # `destroy` deletes the disk that a missing machine would have. The default prefix may be another project's.
-    config.vm.provider(:libvirt) { |libvirt| libvirt.default_prefix = "sage-lab.unused_" }
+    config.vm.provider(:libvirt) { |libvirt| libvirt.default_prefix = unused_prefix }
     next
   end
 
@@ -105,7 +113,8 @@ Vagrant.configure("2") do |config|
 
       node.vm.provider :libvirt do |libvirt|
         libvirt.uri = "qemu:///system"
-        libvirt.default_prefix = "#{lab['name']}_"
+        libvirt.default_prefix = command == "destroy" ? unused_prefix : "#{lab['name']}_"
+        libvirt.uuid = machine["uuid"] if machine["uuid"]
         libvirt.driver = lab["driver"]
         libvirt.cpus = lab["cpus"]
         libvirt.memory = lab["memory_mib"]

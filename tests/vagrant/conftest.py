@@ -23,7 +23,7 @@ def empty_libvirt():
             "net-undefine",
             "vol-delete --pool default",
         )
-        virsh("; ".join(f"{removal} {name}" for removal in removals), check=False)
+        virsh("; ".join(f"{removal} '{name}'" for removal in removals), check=False)
 
 
 @pytest.fixture(autouse=True)

@@ -1,7 +1,8 @@
 """Prepare the host before Vagrant boots a machine.
 
 The Vagrantfile runs this module with the path of the ``.vagrant`` directory as its argument. With
-``--reconcile-only`` after it, the module only restores lost records and removes leftovers.
+``--reconcile-only`` after it, the module only restores lost records and removes leftovers. ``--before-destroy``
+also records the machines' disks, so that the next run removes those whose machines are gone.
 """
 
 from __future__ import annotations
@@ -28,6 +29,8 @@ def prepare_host_for_vagrant(project: VagrantProject) -> None:
     if not user_namespace.is_real_root():
         findings.append(vm.check_user_namespaces())
     _require_good(*findings)
+    for finding in vm.find_firewall_conflicts():
+        _print_progress(f"warning: {finding.found}; if the machines get no network: {finding.fix}")
     if is_kvm_root_only():
         _print_progress(
             f"warning: only root may open {KVM_DEVICE}, which can slow libvirt down by a minute for each machine; "
@@ -37,11 +40,11 @@ def prepare_host_for_vagrant(project: VagrantProject) -> None:
     settings.prepare_vagrant_up(project, topology, _print_progress)
 
 
-def _run(project: VagrantProject, *, reconcile_only: bool) -> None:
+def _run(project: VagrantProject, *, reconcile_only: bool, before_destroy: bool) -> None:
     _require_good(vm.check_libvirtd())
     with lock.hold_host_lock():
         libvirt.start_storage_pool()
-    reconciliation.reconcile(project, _print_progress)
+    reconciliation.reconcile(project, _print_progress, before_destroy=before_destroy)
     if not reconcile_only:
         reconciliation.power_off_machines_without_address(project, _print_progress)
         prepare_host_for_vagrant(project)
@@ -58,9 +61,13 @@ def _print_progress(text: str) -> None:
 
 
 if __name__ == "__main__":
-    is_reconcile_only = sys.argv[2:] == ["--reconcile-only"]
+    is_reconcile_only = "--reconcile-only" in sys.argv[2:]
     try:
-        _run(VagrantProject(Path(sys.argv[1])), reconcile_only=is_reconcile_only)
+        _run(
+            VagrantProject(Path(sys.argv[1])),
+            reconcile_only=is_reconcile_only,
+            before_destroy="--before-destroy" in sys.argv[2:],
+        )
     except LabError as error:
         sys.exit(str(error) if is_reconcile_only else f"No machine was started.\n{error}")
     except KeyboardInterrupt:

@@ -1,4 +1,4 @@
-"""Pruning removes only this user's unused boxes; virsh is replayed."""
+"""Pruning removes only this user's unused boxes; libvirt is a fake."""
 
 from __future__ import annotations
 
@@ -11,19 +11,11 @@ import pytest
 from sage_lab.machine import lock
 from sage_lab.providers.vagrant import box
 from sage_lab.providers.vagrant.pruning import prune_boxes
-from tests.support.replayed import virsh
+from tests.support.fake_libvirt import FakeLibvirt
 
 OLD = "sage-lab-0123456789"
 IMAGE = f"{OLD}_vagrant_box_image_0_1000_box.img"
 FOREIGN_IMAGE = IMAGE.replace("1000", "2000")
-VOLUMES = "Name   Path\n---\n" + "".join(f" {name}   /pool/{name}\n" for name in (IMAGE, FOREIGN_IMAGE, "a disk"))
-LIBVIRT = (
-    ("vol-list", VOLUMES),
-    ("pool-list --name", "default\n"),
-    ("pool-list --inactive", ""),
-    ("list --all", "machine\n"),
-    *((command, "") for command in ("dumpxml", "pool-refresh", "vol-dumpxml", "vol-delete")),
-)
 
 
 def write_old(path, text=""):
@@ -52,33 +44,40 @@ def old_box(tmp_path, monkeypatch):
     monkeypatch.delenv("SAGE_BOX", raising=False)
     write_old(tmp_path / "box/sage-lab.box")
     write_old(tmp_path / "box/sage-lab.box.name", OLD)
+    write_old(box.get_vagrant_home() / "sage-lab" / OLD)
     return add_box(OLD)
 
 
-def test_only_the_unused_box_goes_with_its_image_and_file(programs, tmp_path, old_box):
-    replayed = virsh(programs, *LIBVIRT)
-    others = {add_box(name) for name in (box.get_box_name(), "sage-lab-mine", "debian")}
+@pytest.fixture(autouse=True)
+def host(monkeypatch):
+    host = FakeLibvirt(monkeypatch)
+    for path in (f"/default/{IMAGE}", f"/default/{FOREIGN_IMAGE}", f"/other/{IMAGE}", "/other/two  spaces"):
+        host.add_volume(path)
+    return host
+
+
+def test_only_the_unused_box_goes_with_its_image_and_file(host, tmp_path, old_box):
+    before = set(host.objects)
+    others = {add_box(name) for name in (box.get_box_name(), "sage-lab-mine", "sage-lab-aaaaaaaaaa", "debian")}
     uml_disk = write_old(tmp_path / "box/sage-lab.raw")
     (tmp_path / "box/build.backup").mkdir()
     prune()
-    [deletion] = [words for words in replayed.words if "vol-delete" in words]
-    assert IMAGE in deletion
+    assert before - set(host.objects) == {("volume", f"/default/{IMAGE}")}
+    assert [call for call in host.calls if "refresh" in call] == ["pool-refresh default"]
     assert set(old_box.parent.iterdir()) == others
     assert sorted(path.name for path in uml_disk.parent.iterdir()) == ["build.backup", "sage-lab.raw"]
 
 
-@pytest.mark.parametrize(
-    "answer",
-    [("dumpxml", f"<source file='/pool/{IMAGE}'/>"), ("vol-dumpxml", f"<backingStore><path>/pool/{IMAGE}</path>")],
-    ids=["domain", "volume"],
-)
-def test_a_box_that_libvirt_uses_stays(programs, answer):
-    virsh(programs, answer, *LIBVIRT)
+@pytest.mark.parametrize("user", ["domain", "volume"])
+def test_a_box_that_libvirt_uses_stays(host, user):
+    if user == "domain":
+        host.add_machine("machine", [f"/default/{IMAGE}"])
+    else:
+        host.add_volume("/other/an  overlay", backing=f"/default/{IMAGE}")
     assert prune() == []
 
 
-def test_a_box_that_another_up_selected_stays_for_a_day(programs, monkeypatch, old_box):
-    virsh(programs, *LIBVIRT)
+def test_a_box_that_another_up_selected_stays_for_a_day(monkeypatch, old_box):
     with monkeypatch.context() as other:
         other.setenv("SAGE_BOX", OLD)
         box.get_or_build_box(print)
@@ -88,8 +87,7 @@ def test_a_box_that_another_up_selected_stays_for_a_day(programs, monkeypatch, o
     assert not old_box.exists()
 
 
-def test_a_box_stays_while_another_checkout_has_a_machine(programs, tmp_path, old_box):
-    virsh(programs, *LIBVIRT)
+def test_a_box_stays_while_another_checkout_has_a_machine(tmp_path, old_box):
     machine = {"local_data_path": str(tmp_path / "other"), "extra_data": {"box": {"name": OLD}}}
     write_old(tmp_path / "home/data/machine-index/index", json.dumps({"machines": {"1": machine}}))
     machine_id = write_old(tmp_path / "other/machines/head/libvirt/id", "1")
@@ -99,29 +97,26 @@ def test_a_box_stays_while_another_checkout_has_a_machine(programs, tmp_path, ol
     assert not old_box.exists()
 
 
-def test_the_image_of_a_box_removed_by_hand_goes(programs, old_box):
-    virsh(programs, *LIBVIRT)
+def test_the_image_of_a_box_removed_by_hand_goes(old_box):
     assert prune(keep=[OLD]) == []
     shutil.rmtree(old_box)
     assert prune() == [f"removed the unused base image {IMAGE}"]
 
 
-def test_nothing_goes_while_an_inactive_pool_hides_a_disk(programs):
-    hidden = ("pool-list --inactive", "off\n"), ("pool-dumpxml", "<path>/off</path>"), ("dumpxml", "file='/off/a'")
-    virsh(programs, *hidden, *LIBVIRT)
+def test_nothing_goes_while_an_inactive_pool_hides_a_disk(host):
+    host.inactive_pools = ["off"]
+    host.add_machine("machine", ["/off/a"])
     [warning] = prune()
     assert "pool-start off" in warning
 
 
-def test_nothing_goes_if_the_list_of_machines_is_damaged(programs, tmp_path):
-    virsh(programs, *LIBVIRT)
+def test_nothing_goes_if_the_list_of_machines_is_damaged(tmp_path):
     index = write_old(tmp_path / "home/data/machine-index/index", "{")
     [warning] = prune()
     assert str(index) in warning
 
 
-def test_the_file_stays_during_a_build_and_in_a_shared_directory(programs, tmp_path):
-    virsh(programs, *LIBVIRT)
+def test_the_file_stays_during_a_build_and_in_a_shared_directory(tmp_path):
     with lock.hold_file_lock(tmp_path / "box/box.lock"):
         prune()
     (tmp_path / "box").chmod(0o775)

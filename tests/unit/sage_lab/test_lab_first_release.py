@@ -4,19 +4,21 @@ from __future__ import annotations
 
 from sage_lab import Topology, slowdown
 from sage_lab.ledger import Ledger
-from tests.support.replayed import LEFT, commands_of, virsh
+from sage_lab.vagrant_project import VagrantProject
+from tests.support.fake_libvirt import FakeLibvirt
 
 
-def test_its_vagrant_lab_is_taken_down_and_no_other(programs, tmp_path):
+def test_its_vagrant_lab_is_taken_down_and_no_other(monkeypatch, tmp_path):
     ledger = Ledger(tmp_path / "t-vm")
     ledger.path.parent.mkdir()
     ledger.path.touch(mode=0o600)
     ledger.path.write_text('{"kind": "libvirt", "target": "t-vm"}\n')
-    done = [(words, "") for words in ("destroy", "undefine", "vol-delete", "net-destroy", "net-undefine")]
-    player = virsh(programs, *LEFT, *done)
+    monkeypatch.setenv("SAGE_LAB_HOME", str(tmp_path))
+    host = FakeLibvirt(monkeypatch)
+    host.add_lab(VagrantProject(tmp_path / "t-vm" / "vagrant"), "t-vm", release="0.1")
+    host.add_machine("t-vm_db")
     assert ledger.undo() == ["libvirt t-vm"]
-    undefined = {line.split()[1] for line in commands_of(player) if "undefine" in line}
-    assert undefined == {"t-vm_head", "t-vm_worker-1", "t-vm_db", "t-vm_control", "t-vm_cluster"}
+    assert list(host.objects) == [("machine", "t-vm_db")]
 
 
 def test_its_slowdown_is_kept(tmp_path):

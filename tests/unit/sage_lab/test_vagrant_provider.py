@@ -11,9 +11,8 @@ import pytest
 from sage_lab import Lab, LabError, Topology
 from sage_lab.providers import free_networks
 from sage_lab.providers.vagrant import libvirt, provider
-from tests.support.replayed import LEFT, commands_of, replay, virsh
-
-DEFAULT_NET = "<network><name>default</name><ip address='192.168.122.1' netmask='255.255.255.0'></ip></network>"
+from tests.support.fake_libvirt import FakeLibvirt
+from tests.support.replayed import replay
 
 
 def test_networks_are_free_of_routes_and_of_libvirt_s_own() -> None:
@@ -55,11 +54,15 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
         {"words": ["up", "extra"], "complains": "extra does not boot\n", "status": 1},
     ]
     session_log = replay(programs, "vagrant", session)
-    kept = [(words, "") for words in ("undefine", "destroy", "vol-delete", "net-undefine", "net-destroy")]
-    player = virsh(programs, ("net-dumpxml", DEFAULT_NET), *LEFT, *kept)
-    monkeypatch.setattr(
-        libvirt, "require_unused_names", lambda *_: None
-    )  # the played virsh has them from the beginning
+    host = FakeLibvirt(monkeypatch)
+    host.add_machine("t-vm_db")
+    make_client = provider.VagrantProvider._make_vagrant_client
+
+    def make_machines_and_client(self):
+        host.add_lab(self.project, "t-vm")  # the replayed vagrant makes none
+        return make_client(self)
+
+    monkeypatch.setattr(provider.VagrantProvider, "_make_vagrant_client", make_machines_and_client)
     with pytest.raises(LabError, match="extra does not boot") as raised:
         Lab.up(Topology.of(workers=1, spares=("extra",)), "t-vm", provider="vagrant")
     assert [call["words"] for call in session_log.calls] == [
@@ -70,8 +73,7 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
     assert environ["SAGE_LAB"] == "t-vm"
     assert "SAGE_NETWORKS" not in environ, "the Vagrantfile chooses them, under the host's lock"
     assert environ["VAGRANT_DOTFILE_PATH"] == str(tmp_path / "home" / "t-vm" / "vagrant")
-    assert "undefine t-vm_head --managed-save --snapshots-metadata --nvram" in commands_of(player)
-    assert not [line for line in commands_of(player) if "t-vm_db" in line], "nobody's machine of this lab"
+    assert list(host.objects) == [("machine", "t-vm_db")]
     assert not (tmp_path / "home").exists()
     logs = tmp_path / "results" / "failed-up" / "t-vm"
     assert raised.value.fix.startswith(f"the full output is in {logs / 'vagrant.log'}")

@@ -168,11 +168,12 @@ def test_a_wrong_setting_is_refused_before_a_machine_boots(project, monkeypatch,
     assert not project.settings_path.exists()
 
 
-def test_a_pool_that_is_inactive_is_started_for_good(project, programs):
-    pool = [("pool-list --name", ""), ("pool-list --all", "default\n"), ("pool-start", ""), ("pool-autostart", "")]
-    player = virsh(programs, *pool, *LIBVIRT)
+@pytest.mark.parametrize(("kind", "start"), [("dir", "pool-start default --build"), ("logical", "pool-start default")])
+def test_an_inactive_pool_is_started_but_neither_formatted_nor_redefined(project, programs, kind, start):
+    pool = [("pool-list --name", ""), ("pool-list --all", "default\n"), ("pool-dumpxml", f"<pool type='{kind}'>")]
+    player = virsh(programs, *pool, ("pool-start", ""), *LIBVIRT)
     before_vagrant_up.prepare_host_for_vagrant(project)
-    assert {"pool-start default --build", "pool-autostart default"} <= set(commands_of(player))
+    assert [line for line in commands_of(player) if "start" in line and "pool" in line] == [start]
 
 
 @pytest.mark.parametrize(

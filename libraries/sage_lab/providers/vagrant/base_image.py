@@ -8,14 +8,17 @@ from __future__ import annotations
 
 import json
 import shutil
+import tempfile
 from pathlib import Path
 
+from sage_lab.errors import LabError
 from sage_lab.machine import commands
 from sage_lab.progress import ProgressCallback
 from sage_lab.providers.vagrant import box, libvirt
-from sage_lab.topology import GIB
+from sage_lab.topology import GIB, MIB
 
 _UNPACK_TIMEOUT_SECONDS = 1800.0
+_DOWNLOAD_TIMEOUT_SECONDS = 1800.0
 
 
 def install_box(selected_box: box.Box, report: ProgressCallback) -> None:
@@ -34,6 +37,8 @@ def install_box(selected_box: box.Box, report: ProgressCallback) -> None:
             size = libvirt.read_volume_size(name)
             is_needed = len(images) == 1 if size is None else size < image.stat().st_size
             if is_needed and "virtual_size" in metadata and not metadata.get("disks"):
+                if size is not None:
+                    _require_partial_upload(name, image, records)
                 report(f"{'uploading the' if size is None else 'completing the half-written'} base image {name}")
                 libvirt.upload_volume(name, image, int(metadata["virtual_size"]) * GIB)
 
@@ -44,6 +49,23 @@ def make_volume_name(box_directory: Path, image: Path) -> str:
     if version == "0":
         version = f"0_{int(image.stat().st_mtime)}"
     return f"{box_directory.name}_vagrant_box_image_{version}_box.img"
+
+
+def _require_partial_upload(name: str, image: Path, scratch_directory: Path) -> None:
+    """Raise LabError unless the volume is empty or the beginning of ``image``, so that completing it loses nothing."""
+    if libvirt.is_volume_unwritten(name):
+        return
+    volume = [name, "--pool", libvirt.STORAGE_POOL_NAME]
+    with tempfile.NamedTemporaryFile(dir=scratch_directory) as download, image.open("rb") as original:
+        libvirt.run_virsh("vol-download", *volume, "--file", download.name, timeout=_DOWNLOAD_TIMEOUT_SECONDS)
+        with Path(download.name).open("rb") as copy:
+            if all(chunk == original.read(len(chunk)) for chunk in iter(lambda: copy.read(MIB), b"")):
+                return
+    raise LabError(
+        f"the volume {name} has the name of the box's base image, but other contents",
+        where="libvirt",
+        fix=f"use another SAGE_BOX; or, if nobody needs it: {libvirt.format_command(['vol-delete', *volume])}",
+    )
 
 
 def _unpack(box_file: Path, directory: Path, staging: Path, report: ProgressCallback) -> None:

@@ -4,27 +4,24 @@ from __future__ import annotations
 
 import contextlib
 import re
+import shlex
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from html import escape
 from pathlib import Path
 
-from sage_lab.errors import (
-    HostCommandError,
-    LabError,
-    LabNameError,
-    MissingProgramError,
-    NodeStateError,
-    SweepError,
-)
-from sage_lab.ledger import register_undo_handler
+from sage_lab.errors import HostCommandError, LabError, LabNameError, NodeStateError
 from sage_lab.machine import commands
 from sage_lab.model import Completed, State
 
 _VIRSH_TIMEOUT_SECONDS = 60.0
 _SNAPSHOT_TIMEOUT_SECONDS = 300.0
 _UPLOAD_TIMEOUT_SECONDS = 1800.0
-_VOLUME_SUFFIX_PATTERN = r"(?:\.img|-vd\w\.\w+)"
+_VIRSH = ("virsh", "--connect", "qemu:///system")
+_MAX_UNWRITTEN_QCOW2_BYTES = 4 * 65536
+"""Four clusters hold a new image's tables. The first write adds two more."""
+DISK_SUFFIX_PATTERN = r"(?:(?:_\d+)?\.img|-vdb\.qcow2)"
+"""The endings that vagrant-libvirt appends to a machine's name, for the disks of its box and for the disk of Ray."""
 QEMU_LOG_DIRECTORY = Path("/var/log/libvirt/qemu")
 STORAGE_POOL_NAME = "default"
 _STORAGE_POOL_DIRECTORY = "/var/lib/libvirt/images"
@@ -155,9 +152,13 @@ def read_network_xml(name: str, *, live: bool = False) -> str:
     return result.stdout.strip()
 
 
+def define_network(xml: str) -> None:
+    _run_virsh_with_xml(xml, "net-define")
+
+
 def define_and_start_network(name: str, xml: str) -> None:
     """Define a network and start it. A network that already runs gets the definition at its next start."""
-    _run_virsh_with_xml(xml, "net-define")
+    define_network(xml)
     if name not in read_virsh_lines("net-list", "--name"):
         run_virsh("net-start", name)
 
@@ -168,22 +169,30 @@ def read_domain_ids() -> dict[str, str]:
     return {name: domain_id for domain_id, name in rows}
 
 
-def count_interfaces(domain: str) -> int:
-    return len(read_virsh_lines("domiflist", domain, "--inactive")[2:])
+def list_volumes(pool: str) -> dict[str, str]:
+    """Return the path of each volume in an active pool, keyed by the volume's name."""
+    volumes = {}
+    for row in run_virsh("vol-list", pool).stdout.split("\n")[2:]:
+        # virsh escapes the bytes that it cannot print. A file's name may contain any spaces, but no slash.
+        raw = re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes.fromhex(match[1].decode()), row.encode())
+        if match := re.fullmatch(r"\s*([^/]*?)\s+(/.*|\S+)", raw.decode(errors="replace"), re.DOTALL):
+            name, path = match.groups()
+            volumes[Path(path).name if Path(path).name.strip() == name else name] = path
+    return volumes
 
 
-def list_volume_names(pool: str) -> list[str]:
-    # A name may contain a space. It ends at the gap between the columns, or where the path begins.
-    return [re.split(r"\s{2,}|\s/", line)[0] for line in read_virsh_lines("vol-list", pool)[2:]]
+def try_refreshing_pool() -> bool:
+    """Make libvirt read the default pool's files again. It refuses while a volume is being created."""
+    return _run_virsh_unchecked("pool-refresh", STORAGE_POOL_NAME).returncode == 0
 
 
-def list_domains_with_volumes() -> set[str]:
-    """Return the names of the machines that have a volume in the default pool, whether or not the machines exist."""
-    return {
-        match[1]
-        for name in list_volume_names(STORAGE_POOL_NAME)
-        if "_vagrant_box_image_" not in name and (match := re.fullmatch(rf"(.+){_VOLUME_SUFFIX_PATTERN}", name))
-    }
+def is_volume_unwritten(name: str) -> bool:
+    """Return whether a volume of the default pool is an empty file, or a qcow2 image that holds no data."""
+    size = read_volume_size(name)
+    if size is None or size > _MAX_UNWRITTEN_QCOW2_BYTES:
+        return False
+    description = run_virsh("vol-dumpxml", "--vol", name, "--pool", STORAGE_POOL_NAME).stdout
+    return size == 0 or "<format type='qcow2'/>" in description.partition("<backingStore>")[0]
 
 
 def read_volume_size(name: str) -> int | None:
@@ -206,7 +215,7 @@ def upload_volume(name: str, image: Path, capacity: int) -> None:
 
 
 def start_storage_pool() -> None:
-    """Start libvirt's default storage pool and enable its autostart. Does nothing if the pool is already active.
+    """Start libvirt's default storage pool, which is created if missing. Does nothing if it is already active.
 
     The vagrant-libvirt plugin needs an active pool. It creates the pool without autostart, so the pool is inactive
     after a reboot.
@@ -224,8 +233,11 @@ def start_storage_pool() -> None:
             else _STORAGE_POOL_DIRECTORY
         )
         run_virsh("pool-define-as", STORAGE_POOL_NAME, "dir", "--target", directory)
+        run_virsh("pool-autostart", STORAGE_POOL_NAME)
+    elif "<pool type='dir'>" not in run_virsh("pool-dumpxml", STORAGE_POOL_NAME).stdout:
+        run_virsh("pool-start", STORAGE_POOL_NAME)  # building such a pool would format its devices
+        return
     run_virsh("pool-start", STORAGE_POOL_NAME, "--build")
-    run_virsh("pool-autostart", STORAGE_POOL_NAME)
 
 
 @contextlib.contextmanager
@@ -242,15 +254,12 @@ def transient_domain(name: str, domain_xml_path: Path) -> Iterator[Callable[[], 
 
 
 def require_unused_names(domains: Sequence[str], networks: Sequence[str]) -> None:
-    """Raise LabNameError if libvirt already has a machine, volume or network with one of these names.
-
-    Without this check, removing the lab would also delete that existing machine, volume or network.
-    """
+    """Raise LabNameError if libvirt already has a machine, volume or network with one of these names."""
     taken_names = {*read_virsh_lines("list", "--all", "--name"), *read_virsh_lines("net-list", "--all", "--name")} & {
         *domains,
         *networks,
     }
-    taken_names |= {volume for domain in domains for _, volume in _list_volumes(domain)}
+    taken_names |= set(_list_disks(domains))
     if taken_names:
         raise LabNameError(
             f"libvirt has machines, volumes or networks of these names: {', '.join(sorted(taken_names))}",
@@ -264,101 +273,38 @@ def reject_orphaned_domains(domains: Sequence[str]) -> None:
 
     Pass only the machines that Vagrant is about to create. Nothing shows who owns such a machine, so it must stay.
     """
-    existing_names = {*read_virsh_lines("list", "--all", "--name"), *list_domains_with_volumes()}
-    if taken_names := sorted(existing_names & set(domains)):
+    machines = sorted(set(read_virsh_lines("list", "--all", "--name")) & set(domains))
+    disks = _list_disks(domains)
+    if machines or disks:
+        removal = format_command(
+            *(["undefine", name] for name in machines),
+            *(["vol-delete", name, "--pool", STORAGE_POOL_NAME] for name in disks),
+        )
         raise LabNameError(
-            f"libvirt has machines or disks that Vagrant has no record of: {', '.join(taken_names)}",
+            f"libvirt has machines or disks that Vagrant has no record of: {', '.join([*machines, *disks])}",
             where="libvirt",
-            fix="choose another name: SAGE_LAB=NAME vagrant up",
+            fix="choose another name: 'vagrant destroy -f', then 'SAGE_LAB=NAME vagrant up'; "
+            f"or, if nobody needs them: {removal}",
         )
 
 
-def _belongs_to_lab(lab_directory: Path, object_name: str) -> bool:
-    """Return whether a libvirt object's name starts with the lab's name and an underscore.
-
-    The match is unambiguous because lab names cannot contain underscores.
-    """
-    return object_name.partition("_")[0] == lab_directory.name
-
-
-@register_undo_handler("libvirt-domain", is_owned_by_lab=_belongs_to_lab)
-def remove_domain(name: str) -> bool:
-    """Remove the named machine and its volumes. Returns whether any existed; raises SweepError."""
-
-    def iter_removal_commands() -> Iterator[list[str]]:
-        if name in read_virsh_lines("list", "--name"):
-            yield ["destroy", name]
-        if name in read_virsh_lines("list", "--all", "--name"):  # a transient machine is gone by now
-            yield ["undefine", name, "--managed-save", "--snapshots-metadata", "--nvram"]
-        # A volume can be deleted only after the machine that uses it.
-        yield from (["vol-delete", volume, "--pool", pool] for pool, volume in _list_volumes(name))
-
-    return _run_removal_commands(iter_removal_commands())
+def remove_domain(uuid: str) -> None:
+    """Power a machine off and remove it, without its disks. Raises HostCommandError."""
+    if uuid in read_virsh_lines("list", "--uuid"):
+        run_virsh("destroy", uuid)
+    if uuid in read_domain_ids().values():  # a transient machine is gone by now
+        run_virsh("undefine", uuid, "--managed-save", "--snapshots-metadata", "--nvram")
 
 
-@register_undo_handler("libvirt-network", is_owned_by_lab=_belongs_to_lab)
-def remove_network(name: str) -> bool:
-    """Remove the named network. Returns whether it existed; raises SweepError."""
-
-    def iter_removal_commands() -> Iterator[list[str]]:
-        if name in read_virsh_lines("net-list", "--all", "--name"):
-            if name in read_virsh_lines("net-list", "--name"):
-                yield ["net-destroy", name]
-            yield ["net-undefine", name]
-
-    return _run_removal_commands(iter_removal_commands())
+def format_command(*virsh_commands: Sequence[str]) -> str:
+    """Return a line that a user can paste into a shell to run these virsh commands."""
+    return "; ".join(shlex.join([*_VIRSH, *command]) for command in virsh_commands)
 
 
-@register_undo_handler("libvirt", is_owned_by_lab=lambda lab, target: target == lab.name)
-def remove_legacy_lab(lab: str) -> bool:
-    """Remove the machines and networks of a lab that the first release of sage-lab built.
-
-    That release recorded only the lab's name, so the machines and networks are found by their name prefix. Returns
-    whether any existed. Raises SweepError on failure.
-    """
-    try:
-        domains = [
-            name
-            for name in read_virsh_lines("list", "--all", "--name")
-            if name.startswith(make_domain_or_network_name(lab, ""))
-        ]
-    except MissingProgramError:
-        return False
-    removal_results = [remove_domain(domain) for domain in domains]
-    removal_results += [
-        remove_network(make_domain_or_network_name(lab, network_name)) for network_name in ("control", "cluster")
-    ]
-    return any(removal_results)
-
-
-def _list_volumes(domain: str) -> list[tuple[str, str]]:
-    """Return the storage volumes of a machine as (pool, volume name) pairs.
-
-    vagrant-libvirt gives the volumes names such as NAME.img and NAME-vdb.qcow2.
-    """
-    volume_name_pattern = re.compile(rf"{re.escape(domain)}{_VOLUME_SUFFIX_PATTERN}")
-    if STORAGE_POOL_NAME in read_virsh_lines(
-        "pool-list", "--inactive", "--name"
-    ):  # the pool can be inactive after a reboot, which hides its volumes
-        run_virsh("pool-start", STORAGE_POOL_NAME)
-    volumes = ((pool, name) for pool in read_virsh_lines("pool-list", "--name") for name in list_volume_names(pool))
-    return [(pool, volume) for pool, volume in volumes if volume_name_pattern.fullmatch(volume)]
-
-
-def _run_removal_commands(removal_commands: Iterator[list[str]]) -> bool:
-    """Run the given virsh commands, and return whether there were any. Raises SweepError if a command fails."""
-    try:
-        results = [(command, _run_virsh_unchecked(*command)) for command in removal_commands]
-    except MissingProgramError:
-        return False  # without virsh, nothing can have been created
-    except HostCommandError as error:
-        raise SweepError(error.what, where="libvirt", fix="start libvirtd, then sweep again") from error
-    failures = [
-        f"virsh {' '.join(command)}: {result.stderr.strip()}" for command, result in results if result.returncode
-    ]
-    if failures:
-        raise SweepError("\n  ".join(failures), where="libvirt", fix="see 'virsh list --all', then sweep again")
-    return bool(results)
+def _list_disks(domains: Sequence[str]) -> list[str]:
+    """Return the volumes of the default pool whose names the plugin would give to these machines' disks."""
+    patterns = [re.escape(domain) + DISK_SUFFIX_PATTERN for domain in domains]
+    return sorted(name for name in list_volumes(STORAGE_POOL_NAME) if any(re.fullmatch(one, name) for one in patterns))
 
 
 def read_virsh_lines(*arguments: str) -> list[str]:
@@ -381,7 +327,7 @@ def _run_virsh_with_xml(xml: str, *arguments: str) -> None:
 
 
 def _run_virsh_unchecked(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:
-    return commands.run_unchecked(["virsh", "--connect", "qemu:///system", *arguments], timeout=timeout)
+    return commands.run_unchecked([*_VIRSH, *arguments], timeout=timeout)
 
 
 def _make_virsh_error(result: Completed) -> HostCommandError:

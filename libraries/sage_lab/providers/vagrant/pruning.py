@@ -1,7 +1,7 @@
 """Remove this user's unused boxes, their base images in libvirt's pool, and abandoned builds.
 
 The name of a base image includes the time at which its user added the box. That tells this user's images from those of
-other users, which are never removed.
+other users, which are never removed. A box is removed only if an ``up`` of this user has recorded it.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import re
 import shutil
 import stat
 import time
@@ -20,13 +19,11 @@ from sage_lab.errors import LabBusyError, LabError
 from sage_lab.machine import lock
 from sage_lab.progress import ProgressCallback
 from sage_lab.providers.uml.kernel import get_image_cache_directory
-from sage_lab.providers.vagrant import base_image, box
-from sage_lab.providers.vagrant.libvirt import STORAGE_POOL_NAME, list_volume_names, read_virsh_lines, run_virsh
+from sage_lab.providers.vagrant import base_image, box, libvirt, usage
 from sage_lab.vagrant_project import VagrantProject
 
 _GRACE_SECONDS = 24 * 3600
 """Seconds for which a box stays after it was selected or added, because an ``up`` may be about to use it."""
-_BASE_IMAGE_PATTERN = re.compile(rf"{box.BOX_NAME_PATTERN.pattern}_vagrant_box_image_\w+\.img")
 
 
 def prune_boxes(report: ProgressCallback, *, keep: Collection[str] = ()) -> None:
@@ -84,21 +81,29 @@ def _prune_store_and_pool(records: Path, wanted: set[str], report: ProgressCallb
         shutil.rmtree(trash)
     stored = [path for path in box.get_vagrant_home().glob("boxes/*") if box.BOX_NAME_PATTERN.fullmatch(path.name)]
     unwanted = [path for path in stored if not (path.name in wanted or path.is_symlink() or _is_recent(path))]
+    for directory in [path for path in unwanted if not (records / path.name).exists()]:
+        report(f"no 'up' has recorded the box {directory.name}; to remove it: vagrant box remove {directory.name}")
+        unwanted.remove(directory)
     wanted_images = set()
     for directory in stored:
         for disk in directory.rglob("box.img"):
             image = base_image.make_volume_name(directory, disk)
-            (records / image).touch()  # identifies the image as this user's, also after `vagrant box remove`
+            if (records / directory.name).exists():
+                (records / image).touch()  # identifies the image as this user's, also after `vagrant box remove`
             if directory not in unwanted:
                 wanted_images.add(image)
     images = {path.name for path in records.glob("*.img")} - wanted_images
-    if images:
-        images &= set(list_volume_names(STORAGE_POOL_NAME))
     if not (images or unwanted):
         return set()
-    used_images = _list_used_base_images()
+    volumes = libvirt.list_volumes(libvirt.STORAGE_POOL_NAME)
+    images &= volumes.keys()
+    if not (images or unwanted):
+        return set()
+    users = usage.find_users(volumes.values())
+    used_images = {name for name, path in volumes.items() if path in users and "_vagrant_box_image_" in name}
     for image in sorted(images - used_images):
-        run_virsh("vol-delete", image, "--pool", STORAGE_POOL_NAME)
+        libvirt.run_virsh("vol-delete", image, "--pool", libvirt.STORAGE_POOL_NAME)
+        (records / image).unlink()
         report(f"removed the unused base image {image}")
     used_boxes = {image.partition("_")[0] for image in used_images}
     for directory in unwanted:
@@ -108,26 +113,6 @@ def _prune_store_and_pool(records: Path, wanted: set[str], report: ProgressCallb
             (records / directory.name).unlink(missing_ok=True)
             report(f"removed the unused box {directory.name}")
     return used_boxes
-
-
-def _list_used_base_images() -> set[str]:
-    """Return the base images that any user's domain or volume refers to. Raises LabError if that cannot be told."""
-    references = "".join(run_virsh("dumpxml", name).stdout for name in read_virsh_lines("list", "--all", "--name"))
-    for pool in read_virsh_lines("pool-list", "--inactive", "--name"):
-        paths = re.findall(r"<path>(.*?)/?</path>", run_virsh("pool-dumpxml", pool).stdout)
-        if f"pool='{pool}'" in references or any(
-            re.search(rf"'{re.escape(path)}/[^/']+'", references) for path in paths
-        ):
-            raise LabError(
-                f"a machine has disks in the inactive pool {pool}, so their base images are unknown",
-                where="libvirt",
-                fix=f"virsh --connect qemu:///system pool-start {pool}",
-            )
-    for pool in read_virsh_lines("pool-list", "--name"):
-        run_virsh("pool-refresh", pool)
-        for volume in list_volume_names(pool):
-            references += run_virsh("vol-dumpxml", volume, "--pool", pool).stdout.partition("<backingStore>")[2]
-    return set(_BASE_IMAGE_PATTERN.findall(references))
 
 
 def _prune_box_file(wanted: set[str], report: ProgressCallback) -> None:

@@ -8,26 +8,30 @@ from pathlib import Path
 from sage_lab import state
 from sage_lab.progress import ProgressCallback
 from sage_lab.providers.vagrant import libvirt, networks
+from sage_lab.providers.vagrant.ownership import OwnedLab
 from sage_lab.vagrant_project import VagrantProject
 
 
-def reconcile(project: VagrantProject, report: ProgressCallback) -> None:
+def reconcile(project: VagrantProject, report: ProgressCallback, *, before_destroy: bool = False) -> None:
     """Restore the records of the project's machines, and remove what is half created or half destroyed.
 
     If no machine is left, the networks and settings are removed too. No other Vagrant command may be creating or
-    destroying the project's machines meanwhile. Raises LabError.
+    destroying the project's machines meanwhile. ``before_destroy`` records the machines' disks, so that the next call
+    removes those whose machines are gone. Raises LabError.
     """
     claims, id_by_domain = networks.read_claims(), libvirt.read_domain_ids()
     _forget_missing_and_copied_machines(project, claims, id_by_domain)
-    if lab := _find_own_lab(project, claims, id_by_domain):
-        if lab in claims and project.read_settings().get("name") != lab:
-            state.write_json_atomically(_make_parent(project.settings_path), claims[lab].settings)
-        _reconcile_machines(project, lab, id_by_domain, report)
-        if not project.read_machine_ids():
-            networks.remove_networks(lab)
-        elif lab in claims and Path(claims[lab].directory) != project.state_directory.resolve():  # it was moved
-            settings = claims[lab].settings
-            networks.claim_networks(project, settings, [settings[role] for role in networks.ROLES])
+    if lab_name := _find_own_lab(project, claims, id_by_domain):
+        lab = OwnedLab(project, lab_name, report)
+        if lab.settings and project.read_settings().get("name") != lab_name:
+            state.write_json_atomically(_make_parent(project.settings_path), lab.settings)
+        lab.save_record()
+        _reconcile_machines(project, lab, report)
+        lab.spare_disks_of_machines()
+        lab.save_record(doomed_nodes=lab.machines if before_destroy else ())
+        if not lab.machines:
+            for name in networks.list_names(lab_name):
+                lab.remove_network(name)
     if "head" not in project.read_machine_ids():
         for name in state.names():
             directory = (state.read_lab_description(state.get_lab_directory(name)) or {}).get("adopted")
@@ -43,7 +47,10 @@ def power_off_machines_without_address(project: VagrantProject, report: Progress
         return
     # If leases last, a running machine without one is still booting.
     stuck_states = {"paused", "running"} if networks.has_expiring_leases(settings["name"]) else {"paused"}
+    machine_ids = project.read_machine_ids()
     for machine in settings["machines"]:
+        if machine["name"] not in machine_ids:  # a machine of this name is somebody else's
+            continue
         domain = libvirt.Domain(settings["name"], machine["name"], machine["link"])
         if domain.read_state() in stuck_states and not domain.get_dhcp_address(settings["control"]):
             report(f"{machine['name']} has no DHCP lease, so it is powered off for a new boot")
@@ -70,34 +77,41 @@ def _forget_missing_and_copied_machines(
 
 
 def _find_own_lab(project: VagrantProject, claims: dict[str, networks.Claim], id_by_domain: dict[str, str]) -> str:
-    """Return the name of the lab that provably belongs to the project, or an empty string."""
-    recorded_ids = project.read_machine_ids().values()
+    """Return the name of the project's lab, or an empty string. OwnedLab decides what belongs to that lab."""
+    machine_ids, saved_name = project.read_machine_ids(), project.read_settings().get("name", "")
+    named_by_machines = [
+        domain.partition("_")[0]
+        for domain, domain_id in id_by_domain.items()
+        if machine_ids.get(domain.partition("_")[2]) == domain_id
+    ]
+    # An older claim remains while somebody's machine uses its networks.
+    held = sorted(
+        (lab for lab, claim in claims.items() if claim.is_held_by(project)),
+        key=lambda lab: -claims[lab].settings.get("saved_at", 0),
+    )
     candidates = [
-        *(domain.partition("_")[0] for domain, domain_id in id_by_domain.items() if domain_id in recorded_ids),
-        *(lab for lab, claim in claims.items() if claim.is_held_by(project)),
+        saved_name if machine_ids or saved_name not in claims else "",
+        *sorted(named_by_machines, key=lambda lab: (lab not in held, -named_by_machines.count(lab))),
+        *held,
         *({project.default_lab_name} - claims.keys()),  # earlier releases made no claim
     ]
-    return next(iter(candidates), "")
+    return next(filter(None, candidates), "")
 
 
-def _reconcile_machines(
-    project: VagrantProject, lab: str, id_by_domain: dict[str, str], report: ProgressCallback
-) -> None:
-    prefix = libvirt.make_domain_or_network_name(lab, "")
-    domains = {*id_by_domain, *libvirt.list_domains_with_volumes()}
-    names = {domain.removeprefix(prefix) for domain in domains if domain.startswith(prefix)}
-    if lab != project.default_lab_name:  # somebody else's machine may begin with a name that a person chose
-        names &= {machine["name"] for machine in project.read_settings().get("machines", ())}
-    for name in sorted(names):
-        domain, id_path = libvirt.make_domain_or_network_name(lab, name), project.get_machine_id_path(name)
-        # The plugin creates the disks, then the machine, then its interfaces, and never repeats one of these steps.
-        if domain not in id_by_domain or libvirt.count_interfaces(domain) < len(networks.ROLES):
-            report(f"removing what an interrupted command left of {name}")
-            libvirt.remove_domain(domain)
-            id_path.unlink(missing_ok=True)
-        elif not id_path.exists():
-            report(f"found the machine {name}, of which Vagrant had no record")
-            _make_parent(id_path).write_text(id_by_domain[domain], encoding="utf-8")
+def _reconcile_machines(project: VagrantProject, lab: OwnedLab, report: ProgressCallback) -> None:
+    for node in lab.nodes:
+        id_path = project.get_machine_id_path(node)
+        if node in lab.machines and not lab.is_half_made(node):
+            if not id_path.exists():
+                report(f"found the machine {node}, of which Vagrant had no record")
+                _make_parent(id_path).write_text(lab.machines[node].uuid, encoding="utf-8")
+            continue
+        if new_name := lab.find_new_name(node):
+            undo = ["domrename", new_name, libvirt.make_domain_or_network_name(lab.name, node)]
+            report(f"{node} was renamed to {new_name}, and is left alone; to undo that: {libvirt.format_command(undo)}")
+        if lab.remove_machine(node):
+            report(f"removed what was left of {node}")
+        id_path.unlink(missing_ok=True)
 
 
 def _make_parent(path: Path) -> Path:

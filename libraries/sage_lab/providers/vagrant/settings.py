@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import time
+import uuid
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -80,6 +81,8 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
         {
             "name": node.name,
             "number": node.number,
+            # Recorded before the machine exists, so that it is provably the lab's whenever Vagrant is killed.
+            "uuid": machine_id_by_name.get(node.name) or str(uuid.uuid4()),
             "link": make_cluster_mac_address(node),
             "control_link": f"02:00:c6:13:00:{node.number:02x}",
             "autostart": node.name != SPARE or SPARE in (*topology.spares, *machine_id_by_name),
@@ -134,7 +137,11 @@ def _prepare_box(saved_settings: dict[str, Any], report_progress: ProgressCallba
 
 def _choose_lab_name(project: VagrantProject, *, is_new_lab: bool) -> str:
     """Return the name for a lab without saved settings: a new one, or one from the first releases."""
-    if not is_new_lab and any(name.startswith(f"{project.default_lab_name}_") for name in libvirt.read_domain_ids()):
+    machine_ids = project.read_machine_ids().values()
+    if not is_new_lab and any(
+        name.startswith(f"{project.default_lab_name}_") and domain_id in machine_ids
+        for name, domain_id in libvirt.read_domain_ids().items()
+    ):
         raise LabError(
             "an earlier release made these machines, and their settings are lost",
             where=str(project.settings_path),
