@@ -39,8 +39,8 @@ for directory in lib log cache; do
 done
 install -d -m 711 /var/lib/libvirt/images /var/lib/libvirt/boot
 
-# A /dev/kvm that only root may open is of no use to libvirt's QEMU, and makes libvirt probe QEMU again at every step.
-if [[ -c /dev/kvm && "$(stat --format=%a /dev/kvm)" == ?00 ]]; then
+# A /dev/kvm that the user of libvirt's QEMU may not open is of no use, and makes libvirt probe QEMU again at every step.
+if [[ -c /dev/kvm ]] && id libvirt-qemu >/dev/null 2>&1 && ! runuser --user libvirt-qemu -- test -w /dev/kvm; then
     install -m 600 /dev/null /run/libvirt/no-kvm
     mount --bind /run/libvirt/no-kvm /dev/kvm
     echo "namespaces = []" >>/etc/libvirt/qemu.conf   # libvirt cannot copy that mount into a /dev for each machine
