@@ -1,4 +1,4 @@
-"""The memory limit of a container node. scripts/guest.sh runs these tests under cgroup v2 on a host with free swap."""
+"""The memory limit of a container node. scripts/guest/ runs these tests under cgroup v2 on a host with free swap."""
 
 import pytest
 
