@@ -48,8 +48,14 @@ Worker With A Newer Ray Than The Head Is Not Restarted
     And Ray Version On Every Node Should Be    ${BEFORE}
 
 One Worker With The Old Ray Version Does Not Block The Upgrade
+    [Documentation]    A restart refuses while nothing is stopped yet. A stop and a start go ahead without that worker.
     Given Install Ray    ${AFTER}    head    worker-1
     When Restart The Cluster
+    Then The Operation Should Fail    worker-2    Ray ${AFTER}    Ray ${BEFORE}    --no-check
+    And Ray Version On Every Node Should Be    ${BEFORE}
+    When Stop The Cluster
+    And The Operation Should Succeed
+    And Start The Cluster
     Then The Operation Should Fail Only On    worker-2
     And The Operation Should Fail    Ray ${AFTER}    Ray ${BEFORE}
     And The Active Workers Should Be    worker-1
