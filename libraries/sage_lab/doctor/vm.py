@@ -14,7 +14,7 @@ import psutil
 
 from sage_lab.doctor import container
 from sage_lab.doctor.finding import Finding
-from sage_lab.machine import commands, user_namespace
+from sage_lab.machine import apt, commands, user_namespace
 from sage_lab.providers.uml.kernel import (
     DISK_IMAGE_NAME,
     KERNEL_ENV_VAR,
@@ -198,7 +198,7 @@ def find_missing_vagrant_packages() -> set[str]:
 
 def _get_vagrant_install_advice() -> str:
     if _is_available_from_apt("vagrant"):
-        return "apt-get install vagrant"
+        return apt.format_install_command(["vagrant"])
     return "this distribution has no package for it: install HashiCorp's, see developer.hashicorp.com/vagrant/install"
 
 
@@ -208,7 +208,7 @@ def _get_libvirt_plugin_install_advice() -> str:
         and _is_available_from_apt("vagrant-libvirt")
         and not HASHICORP_VAGRANT_DIRECTORY.is_dir()
     ):
-        return "apt-get install vagrant-libvirt"
+        return apt.format_install_command(["vagrant-libvirt"])
     return "apt-get install libvirt-dev gcc make pkg-config; then, not as root: vagrant plugin install vagrant-libvirt"
 
 

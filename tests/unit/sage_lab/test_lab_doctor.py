@@ -93,7 +93,10 @@ def test_a_box_that_cannot_be_built_gets_the_fix_of_its_script(monkeypatch: pyte
 @pytest.mark.parametrize(
     ("candidate", "fixes"),
     [
-        ("Candidate: 2.3.4", ("apt-get install vagrant", "apt-get install vagrant-libvirt")),
+        (
+            "Candidate: 2.3.4",
+            tuple(f"apt-get install --no-install-recommends {name}" for name in ("vagrant", "vagrant-libvirt")),
+        ),
         ("Candidate: (none)", ("install HashiCorp's", "vagrant plugin install vagrant-libvirt")),
     ],
 )

@@ -132,5 +132,5 @@ def test_progress_is_reported_line_by_line_while_it_happens(programs: Path, tmp_
 
 def test_without_vagrant_the_error_says_how_to_get_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(MissingProgramError, match="apt-get install vagrant vagrant-libvirt"):
+    with pytest.raises(MissingProgramError, match="apt-get install --no-install-recommends vagrant vagrant-libvirt"):
         command(tmp_path).status()

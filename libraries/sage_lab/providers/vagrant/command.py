@@ -24,7 +24,8 @@ from sage_lab.machine import commands, lock
 _MAX_OUTPUT_LINES_IN_ERROR = 40
 _SIGNAL_GRACE_PERIOD_SECONDS = 15.0
 _VAGRANT_INSTALL_ADVICE = (
-    "apt-get install vagrant vagrant-libvirt; where there are no such packages, see 'sage-lab doctor'"
+    "apt-get install --no-install-recommends vagrant vagrant-libvirt; "
+    "where there are no such packages, see 'sage-lab doctor'"
 )
 _NOISE_LINE_PREFIXES = ("[fog]", "[libvirt]", "from /")  # Vagrant's library warnings and stack traces
 
