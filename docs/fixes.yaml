@@ -2,6 +2,10 @@
 
 # Remedies for errors raised without `fix=`: by message, or by class name for all of its messages.
 fix:
+  # The host
+  "… is not installed": Run the command that the message prints. It installs a server without starting it.
+  "a machine has disks in the inactive pool …, so their base images are unknown": Start the pool with `virsh pool-start`.
+  "the lab's nodes run from this Python environment, which was removed after the lab was built": Take the lab down, and create it again.
   # Applications
   ApplicationError: Correct the application or its row; the report shows the end of its output.
   DeadlineError: Run the test again on an idle machine. If it is still late, see the evidence that it names, or allow more time.

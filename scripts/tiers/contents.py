@@ -119,7 +119,9 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
             Pytest("uml", paths=on_uml, may_skip=False),
             Pytest("uml-contract", ("-k", "uml"), paths=_find_integration_files("*/test_provider_contract.py")),
         ),
-        "host": (Step("ordinary-host", ("scripts/guest.sh",), uses_venv=False),),
+        "host": (
+            Step("ordinary-host", ("make", "fresh", "DISTRIBUTIONS=debian-13", "COMMANDS=guest"), uses_venv=False),
+        ),
     }
     return {name: _in_sequence(*steps) for name, steps in steps_by_slice.items()}
 

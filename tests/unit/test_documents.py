@@ -115,7 +115,7 @@ def test_every_message_has_a_cause_and_says_what_to_do(errors: ModuleType, advic
 @pytest.mark.slow
 def test_remedies_are_shown_as_printed_and_none_is_empty(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     page = errors.render_page(advice)
-    assert "| apt-get install … |" in page
+    assert "| once that run has ended: sudo chown -R --from=0 …:… … |" in page
     assert not re.findall(r".*(?:\| +\||\| <br>.*|What to do:\*\* )$", page, re.MULTILINE)
 
 

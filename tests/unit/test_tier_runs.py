@@ -46,7 +46,7 @@ def project(tmp_path, monkeypatch):
         make_program(tmp_path / name, RUNNER)
     make_program(tmp_path / contents.WITH_ENGINE_LAB, '#!/bin/sh\nshift; exec "$@"\n')
     make_program(tmp_path / contents.WITH_LIBVIRT, '#!/bin/sh\nexec "$@"\n')
-    for name in (".venv/bin/sage-lab", ".venv/bin/python", "scripts/lint.sh", "scripts/oldest.sh", "scripts/guest.sh"):
+    for name in (".venv/bin/sage-lab", ".venv/bin/python", "scripts/lint.sh", "scripts/oldest.sh"):
         make_program(tmp_path / name, "#!/bin/sh\n")
     make_program(tmp_path / "system/git", "#!/bin/sh\necho ${COMMIT:-one}\n")
     monkeypatch.chdir(tmp_path)
