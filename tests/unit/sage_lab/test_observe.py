@@ -11,7 +11,7 @@ import pytest
 
 from sage_lab.faults import Kind, catalogue
 from sage_lab.faults.means import OnNodeInjector
-from sage_lab.faults.on_node import ssh_faults, sshd
+from sage_lab.faults.on_node import observe, ssh_faults, sshd
 from sage_lab.faults.on_node.observe import (
     DIRECTORIES_CHECKED_FOR_LEFTOVERS,
     FILES_CHECKED_FOR_CHANGES,
@@ -69,12 +69,31 @@ def test_the_processes_of_a_session_are_known_by_where_their_program_lies(tmp_pa
         subprocess.Popen([elsewhere / name], stdin=subprocess.PIPE) as command,
     ):
         try:
-            own = sshd.find_server_pids()
+            own = {process.pid for process in (session, command) if sshd.is_server_process(process.pid)}
         finally:
             session.kill()
             command.kill()
     assert session.pid in own
     assert command.pid not in own
+
+
+def test_a_login_that_begins_during_the_search_is_no_residue(tmp_path, monkeypatch):
+    shutil.copy("/bin/sh", tmp_path / "sshd-session")
+    (tmp_path / "sftp-server").touch()
+    logins = []
+
+    def iter_pids():
+        logins.append(subprocess.Popen([tmp_path / "sshd-session"], stdin=subprocess.PIPE))
+        return [logins[-1].pid]
+
+    monkeypatch.setattr(observe.processes, "CLUSTER_USER", "nobody")
+    monkeypatch.setattr(observe.processes, "iter_pids", iter_pids)
+    monkeypatch.setattr(observe, "is_system_process", lambda *_: False)
+    try:
+        assert observe._find_unexpected_processes() == {}
+    finally:
+        for login in logins:
+            login.communicate()
 
 
 def test_the_older_session_s_program_is_the_server_itself() -> None:

@@ -99,11 +99,12 @@ def list_cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
     The SSH server's processes, this process and its ancestors are left out.
     """
     cluster_user_uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
-    excluded_pids = sshd.find_server_pids() | set(processes.iter_pid_and_ancestors(os.getpid()))
+    excluded_pids = set(processes.iter_pid_and_ancestors(os.getpid()))
     user_processes = [
         (pid, _read_first_line(f"/proc/{pid}/comm"))
         for pid in processes.iter_pids()
         if pid not in excluded_pids
+        and not sshd.is_server_process(pid)
         and processes.read_owner_uid(pid) == cluster_user_uid
         and processes.read_state(pid, processes.read_start_time(pid))
     ]
@@ -116,13 +117,14 @@ def _find_unexpected_processes() -> dict[str, str]:
     The expected processes are those of the cluster's user, the operating system, the SSH server and this program.
     """
     cluster_user_uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
-    excluded_pids = sshd.find_server_pids() | set(processes.iter_pid_and_ancestors(os.getpid()))
+    excluded_pids = set(processes.iter_pid_and_ancestors(os.getpid()))
     command_by_process = {}
     for pid in processes.iter_pids():
         start_time, argv = processes.read_start_time(pid), processes.read_command_line(pid)
         is_kernel_thread = argv == [""]
         if (
             pid in excluded_pids
+            or sshd.is_server_process(pid)  # asked now, because a login may have begun during this search
             or is_kernel_thread
             or "/containerd-shim" in processes.read_executable_path(pid)  # the container's own processes still count
             or processes.read_owner_uid(pid) == cluster_user_uid

@@ -53,14 +53,14 @@ def reload() -> None:
         processes.send_signal(pid, start_time, signal.SIGHUP)
 
 
-def find_server_pids() -> set[int]:
-    """Return the pids of all sshd processes: the server, and the processes that handle its connections.
+def is_server_process(pid: int) -> bool:
+    """Return whether a process is sshd's own: the server, or one that handles a connection.
 
     Commands that users run over SSH are not included. Processes are matched by executable rather than by title, so
     connection handlers are found even after the server has exited. Any executable in the directory of ``sftp-server``
     also matches, because OpenSSH 9.8 moved the connection handler there.
     """
-    return {pid for pid in processes.iter_pids() if is_sshd_executable(processes.read_executable_path(pid))}
+    return is_sshd_executable(processes.read_executable_path(pid))
 
 
 def is_sshd_executable(executable_path: str) -> bool:
