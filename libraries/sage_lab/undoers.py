@@ -5,6 +5,6 @@ from sage_lab.machine import cgroups, mounts
 from sage_lab.providers.compose import engine
 from sage_lab.providers.container import network
 from sage_lab.providers.vagrant import libvirt
-from sage_lab.providers.vagrant import undo as libvirt_undo
+from sage_lab.providers.vagrant import undo as _libvirt_undo  # noqa: F401 - it registers its handlers
 
-__all__ = ["cgroups", "engine", "lease", "libvirt", "libvirt_undo", "mounts", "network", "undo"]
+__all__ = ["cgroups", "engine", "lease", "libvirt", "mounts", "network", "undo"]

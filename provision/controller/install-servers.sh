@@ -53,6 +53,6 @@ trap finish EXIT
 # Ours answers only this installation, so it does no harm if a power cut leaves it behind.
 if [[ ! -e /usr/sbin/policy-rc.d && ! -L /usr/sbin/policy-rc.d ]]; then
     own_policy=/usr/sbin/policy-rc.d
-    install -m 755 /dev/stdin "$own_policy" <<<$'#!/bin/sh\n[ -z "$START_NO_SERVICE" ] || exit 101'
+    install -m 755 /dev/stdin "$own_policy" <<<$'#!/bin/sh\n[ -z "$SAGE_START_NO_SERVICE" ] || exit 101'
 fi
-START_NO_SERVICE=1 apt-get -qq install --no-install-recommends "${wanted[@]}" >/dev/null
+SAGE_START_NO_SERVICE=1 apt-get -qq install --no-install-recommends "${wanted[@]}" >/dev/null

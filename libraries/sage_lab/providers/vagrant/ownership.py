@@ -89,7 +89,7 @@ class OwnedLab:
         return self._remove_disks(node) or has_machine
 
     def remove_network(self, name: str) -> bool:
-        """Remove a network if it is the lab's and unused. Return whether it was removed."""
+        """Remove a network if it is the lab's and unused. Return whether it was removed. Raises LabError."""
         users = sorted(domain.name for domain in self._domains.values() if name in domain.networks)
         if name in self._networks and not users:
             if any(path in self._doomed_disks for path in libvirt.list_volumes(libvirt.STORAGE_POOL_NAME).values()):
