@@ -30,7 +30,7 @@ NUMBERS = {
     **{"clone": 56, "add_key": 248, "request_key": 249, "keyctl": 250, "unshare": 272, "perf_event_open": 298},
     **{"bpf": 321, "userfaultfd": 323, "io_uring_setup": 425},
 }
-READ_KEY, REVOKE_KEY, USER_KEYRING = 11, 3, -4
+READ_KEY, REVOKE_KEY, LINK_KEY, USER_KEYRING, PROCESS_KEYRING = 11, 3, 8, -4, -2
 CLONE_NEWUSER = 0x10000000
 SECRET_NAME, SECRET = b"t-lab-secret", b"of this machine"
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -67,6 +67,7 @@ def call(name: str, *words: object) -> tuple[int, int]:
 @contextmanager
 def secret_key() -> Iterator[int]:
     """A key in the keyring of this machine's root, as mounts and disks leave theirs there; its number."""
+    call("keyctl", LINK_KEY, USER_KEYRING, PROCESS_KEYRING)  # under sudo, the session's keyring is not root's
     key, _ = call("add_key", b"user", SECRET_NAME, SECRET, len(SECRET), USER_KEYRING)
     if key < 0:
         pytest.skip("this machine's own root may not use the kernel's keyrings")
