@@ -19,7 +19,7 @@ from typing import Any
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
 from sage_lab.errors import LabError, LabNameError, LabNotUpError, SweepError
 from sage_lab.ledger import Ledger, register_undo_handler
-from sage_lab.machine import capabilities, kernel, lock, signals, user_namespace
+from sage_lab.machine import capabilities, cgroups, kernel, lock, signals, user_namespace
 from sage_lab.machine.namespaces import NETNS_DIRECTORY, call_on_host
 from sage_lab.provider_names import AUTO_VM_PROVIDER, VAGRANT_PROVIDER
 from sage_lab.vagrant_project import VagrantProject
@@ -125,6 +125,9 @@ def list_labs_of_root() -> list[str]:
     directory = get_state_directory() if os.environ.get("SAGE_LAB_HOME") else SYSTEM_STATE_DIRECTORY
     try:
         return [name for name in _list_lab_names(directory) if not os.access(directory / name, os.X_OK)]
+    except PermissionError:  # root's state is private, but the control groups of its running labs are not
+        parents = (hierarchy / cgroups.PARENT_CGROUP for hierarchy in cgroups.list_hierarchies())
+        return sorted({name for parent in parents for name in _list_lab_names(parent)})
     except OSError:
         return []
 

@@ -39,6 +39,16 @@ def test_root_without_capabilities_is_told_which(lab, command):
     assert "modprobe overlay" not in output
 
 
+def test_a_user_without_sudo_is_told_that_the_lab_is_root_s(lab):
+    # The modules are loaded first, because this user may be unable to read the checkout.
+    program = "import os, sage_lab.lab; os.setuid(65534); sage_lab.lab.Lab.attach()"
+    environ = {**os.environ, "SAGE_LAB": lab.name, "HOME": "/nonexistent"}
+    result = subprocess.run(
+        [sys.executable, "-c", program], env=environ, capture_output=True, text=True, check=False, cwd="/"
+    )
+    assert f"the lab {lab.name} belongs to root" in result.stderr
+
+
 def find_leases(lab):
     entries = [entry.target.split() for entry in Ledger(lab.directory).read_entries() if entry.kind == LEDGER_KIND]
     return [psutil.Process(int(pid)) for pid, _, fault in entries if fault in {one.id for one in active(lab)}]
@@ -83,6 +93,7 @@ def test_a_lab_from_another_environment_is_manageable_until_that_is_removed():
         venv.create(environment, symlinks=True)
         packages = Path(sysconfig.get_path("purelib", vars={"base": environment}))
         (packages / "first.pth").write_text(f"import site; site.addsitedir({sysconfig.get_path('purelib')!r})\n")
+        (packages / "ray.py").touch()  # the nodes see only this environment, and `up` checks that they import Ray
         (environment / "bin" / "ray").symlink_to(Path(sys.prefix, "bin", "ray"))
         try:
             subprocess.run([environment / "bin/python", *SAGE_LAB[1:], "up", "--workers=0", "--name", name], check=True)
