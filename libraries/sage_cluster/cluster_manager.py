@@ -32,6 +32,7 @@ from sage_cluster.state.holder import current_timestamp
 from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_remove
 from sage_cluster.steps.former_heads import FormerHeadTracker
 from sage_cluster.steps.plan import DryRunPlanner
+from sage_cluster.steps.roll_guard import RollGuard
 from sage_cluster.steps.start import HeadAndWorkersStarter
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import WorkManager, pack_declared_workloads
@@ -115,7 +116,7 @@ class ClusterManager:
         fails, no node is stopped.
 
         With ``rolling``, the head keeps running in the same session. The workers are drained and restarted one at a
-        time, so that jobs continue.
+        time, each once the Serve applications have their replicas back. Declared ones move to the deployed release.
 
         With ``auth``, the restarted cluster requires an authentication token. Raises ValueError if ``auth`` is combined
         with ``rolling`` or ``dry_run``.
@@ -127,7 +128,13 @@ class ClusterManager:
             )
         pack_declared_workloads(self._shared_config)
         if dry_run and rolling:
-            return self._dry_run("restart cluster", DryRunPlanner(self._context).plan_rolling_restart)
+            return self._dry_run(
+                "restart cluster",
+                lambda: (
+                    *DryRunPlanner(self._context).plan_rolling_restart(),
+                    *RollGuard(self._context).plan(self.workers.list_workers()),
+                ),
+            )
         if dry_run:
             return self._dry_run(
                 "restart cluster", lambda: self._make_planner(is_restart=True).plan_start(restart=True)

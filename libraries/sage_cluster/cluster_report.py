@@ -6,6 +6,7 @@ import json
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 
 from sage_cluster.config.definition import JOB_AND_SERVE_SECTIONS
 from sage_cluster.context import ClusterContext
@@ -155,7 +156,13 @@ class ClusterReport:
             and "work" in head_probe
             and self._desired_state.value(WORK_DIGEST_KEY)
         ):
-            return tuple(WorkStatus(**row) for row in head_probe["work"])
+            running = (each["running"] for each in self._inventories.values() if each["running"])
+            of_nodes = " + ".join(sorted({self._releases.find_release(package).name for package in running}))
+            statuses = (WorkStatus(**row) for row in head_probe["work"])
+            return tuple(
+                replace(each, release=each.release or of_nodes) if each.kind == "application" else each
+                for each in statuses
+            )
         state = (
             "NOT_STARTED"
             if not isinstance(head_probe, SageError) and not self._desired_state.value(WORK_DIGEST_KEY)

@@ -125,6 +125,8 @@ class WorkStatus:
     """The reason for the job's last failure. It remains set while a retry is running."""
     max_attempts: int = 0
     """The number of attempts that the job's ``retries`` allow. It is 0 until the job has failed."""
+    release: str = ""
+    """The release that the application runs. If its replicas may mix several, their names are joined by " + "."""
 
     @property
     def is_well(self) -> bool:

@@ -23,6 +23,8 @@ from sage_cluster.on_node.job_retries import record_and_retry_failed_jobs
 from sage_cluster.on_node.protocol import ApplyWorkSpec, FailedJob, FailedJobs, JobRetrySpec, PackageUploadSpec
 from sage_cluster.on_node.work import FALLBACK_WORK_ENV_KEY, MAX_PROBATION_FACTOR, WORK_CONFIG_FILE_NAME, apply_work
 from sage_cluster.on_node.work_packages import CHUNK_ENV_KEY, store_package_chunk
+from sage_cluster.provisioning.releases import ReleaseTracker
+from sage_cluster.steps.application_pin import ApplicationPinner
 
 if TYPE_CHECKING:
     from sage_cluster.deployment.archive import Archive
@@ -96,6 +98,8 @@ class WorkManager:
         self._context.report("work", "starting")
         try:
             has_dashboard = self._context.config.load().head.dashboard
+            if has_dashboard and workloads["serve"]:
+                ApplicationPinner(self._context).pin_if_nodes_differ()
             statuses = (
                 self._submit_workloads_to_head(self._upload_directories(), is_restore=False) if has_dashboard else []
             )
@@ -120,6 +124,8 @@ class WorkManager:
             fallback_workloads = self._get_recorded_workloads() or load_declared_workloads(self._context.config)
         except ConfigError:  # the head has its own copy, unless its disk was replaced
             fallback_workloads = {"serve": None, "jobs": {}}
+        if fallback_workloads["serve"]:
+            ApplicationPinner(self._context).pin_if_nodes_differ()
         return self._submit_workloads_to_head(fallback_workloads, is_restore=True)
 
     def poll_and_retry_failed_jobs(
@@ -212,6 +218,7 @@ class WorkManager:
             "timeout": timeout,
             "restores": is_restore,
             "probation": probation_seconds,
+            "pin": [*ReleaseTracker(self._context, config).record.pin.paths],
         }
         self._coordinator.check_lease_held()
         timed_phase_count = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback

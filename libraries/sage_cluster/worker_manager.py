@@ -22,6 +22,7 @@ from sage_cluster.provisioning.releases import ReleaseTracker
 from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.target import Target
 from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
+from sage_cluster.steps.application_pin import ApplicationPinner
 from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.rolling_restart import RESTART_NOT_BEGUN_PHASE, RollingRestart
 from sage_cluster.steps.survey import probe_cluster
@@ -81,7 +82,8 @@ class WorkerManager:
     ) -> OperationResult:
         """Restart all workers, or the named workers. A worker that fails to stop is not started again.
 
-        If ``rolling`` is true, the workers are drained and restarted one at a time. The first failure ends the restart.
+        If ``rolling`` is true, the workers are drained and restarted one at a time, each once the Serve applications
+        have their replicas back. The first failure ends the restart; if an application does not return, it is undone.
 
         If ``check`` is true, a worker is stopped only after a check that it could start again. In a rolling restart,
         all workers must pass this check before any is stopped.
@@ -101,9 +103,13 @@ class WorkerManager:
             names_expected_to_run = self._membership.read_wanted_nodes() | {node.name for node in nodes}
             names_to_skip_if_down = set() if check else names_expected_to_run.difference(names or ())
             results = RollingRestart(self._context).run(
-                nodes, names_expected_to_run & set(self.list_workers()), names_to_skip_if_down=names_to_skip_if_down
+                nodes,
+                names_expected_to_run & set(self.list_workers()),
+                names_to_skip_if_down=names_to_skip_if_down,
+                check=check,
             )
-            self._membership.mark_wanted(result.name for result in results if result.phase != RESTART_NOT_BEGUN_PHASE)
+            begun_names = {result.name for result in results if result.phase != RESTART_NOT_BEGUN_PHASE}
+            self._membership.mark_wanted(node.name for node in nodes if node.name in begun_names)
             return results
 
         def run_parallel_restart(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
@@ -117,6 +123,7 @@ class WorkerManager:
             def get_nodes_without_failure() -> list[RayNode]:
                 return [node for node in nodes if node.name not in results or results[node.name].success]
 
+            ApplicationPinner(self._context).follow_restart([node.name for node in get_nodes_without_failure()])
             # The workers stay wanted, so the supervisor brings back any that are cut off now.
             results |= {result.name: result for result in self._worker_steps.stop(get_nodes_without_failure(), False)}
             results |= {
@@ -330,6 +337,11 @@ class WorkerManager:
 
         Workers that fail to start are marked too, because they may be only temporarily unreachable.
         """
+        if kind is StartKind.START:  # a worker with a release of its own begins to run it
+            pinner = ApplicationPinner(self._context)
+            pinner.follow_restart(
+                [node.name for node in nodes if node.name in pinner.releases.record.deployed.exceptions]
+            )
         results = self._worker_steps.start(nodes, kind=kind, fence=fence)
         self._membership.mark_wanted(node.name for node in nodes)
         return results

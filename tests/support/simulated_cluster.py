@@ -23,7 +23,7 @@ from sage_cluster.errors import ConnectTimeoutError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import parse_answer
 from sage_cluster.on_node import main, member_mark, record, state_files, stop_mark
-from sage_cluster.on_node.deploy import deploy, export, install, inventory, store
+from sage_cluster.on_node.deploy import deploy, export, install, inventory, pins, store
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.provisioning.environments.lock import EnvironmentLockfile
@@ -255,6 +255,7 @@ class _Node:
 
     exchange = staticmethod(record.exchange)
     inventory = staticmethod(inventory.inventory)
+    link_pinned_release = staticmethod(pins.link_pinned_release)
 
     def __init__(self, state, broken, failing):
         self._state, self._rays, self._broken, self._failing = state, state["ray"], broken, failing
@@ -336,6 +337,9 @@ class _Node:
             raise CannotError("Ray refused it")
         self._state["work"][spec["name"]] = json.loads(spec["env"]["work"])
         return {"work": []}
+
+    def list_applications(self, _):
+        return {"applications": [], "declared": []}
 
     def authorize(self, spec):
         self._state["keys"][spec["name"]] = spec["key"]

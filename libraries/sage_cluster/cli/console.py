@@ -129,10 +129,11 @@ def print_jobs_and_applications(statuses: Sequence[WorkStatus]) -> None:
             workload_status.kind,
             click.style(workload_status.state, fg="green" if workload_status.is_well else "red"),
             " of ".join(map(str, filter(None, (workload_status.attempts, workload_status.max_attempts)))),
+            workload_status.release,
         )
         for workload_status in statuses
     ]
-    print_table(("WORK", "KIND", "STATE", "ATTEMPTS"), rows)
+    print_table(("WORK", "KIND", "STATE", "ATTEMPTS", "RELEASE"), rows)
     for workload_status in statuses:
         if workload_status.message:
             click.secho(f"{workload_status.kind} {workload_status.name}: {workload_status.message}", fg="red")

@@ -319,11 +319,70 @@ class ApplyWorkSpec(SpecWithTimeout):
     In this request, ``env`` holds their configuration instead of environment variables.
 
     If ``restores`` is true and the head has a saved configuration, the head runs the saved one instead. A running job
-    counts as started only once it has used Ray for ``probation`` seconds.
+    counts as started only once it has used Ray for ``probation`` seconds. ``pin`` has the paths of the applications'
+    release, if they are pinned to one.
     """
 
     restores: bool
     probation: NotRequired[float]
+    pin: NotRequired[list[str]]
+
+
+class PinApplicationsSpec(NodeSpec):
+    """A request to move the declared applications to the release at the paths in ``pin``, or to their nodes' own."""
+
+    pin: list[str]
+
+
+class PinnedApplications(TypedDict):
+    """The declared applications that Serve was told to move."""
+
+    names: FailFastList[str]
+
+
+class PinLinkSpec(NodeSpec):
+    """A request to link ``pin_name`` to the directory that ``release`` names."""
+
+    pin_name: str
+
+
+class PinLinkResponse(TypedDict):
+    """The entry of PYTHONPATH for a pinned release."""
+
+    path: str
+
+
+class ServeQuerySpec(NodeSpec):
+    """A request for Serve's applications. With ``expects_serve``, Serve is asked even if no controller runs."""
+
+    expects_serve: bool
+
+
+class ServeDeployment(TypedDict):
+    """One deployment of a Serve application. ``replicas`` has the ids of those that take requests."""
+
+    name: str
+    target: int
+    replicas: FailFastList[str]
+    message: str
+
+
+class ServeApplication(TypedDict):
+    """A Serve application. ``release`` is the one that it is pinned to, or ""."""
+
+    name: str
+    state: str
+    message: str
+    release: str
+    deployments: FailFastList[ServeDeployment]
+
+
+class ServeApplicationList(TypedDict):
+    """All Serve applications, and the names of the declared ones. ``problem`` says why Serve did not list them."""
+
+    applications: FailFastList[ServeApplication]
+    declared: FailFastList[str]
+    problem: NotRequired[str]
 
 
 class PackageUploadSpec(NodeSpec):
@@ -358,6 +417,7 @@ class WorkStatusRow(TypedDict):
     attempts: NotRequired[int]
     last_error: NotRequired[str]
     max_attempts: NotRequired[int]
+    release: NotRequired[str]
 
 
 class JobRetrySpec(NodeSpec):

@@ -163,7 +163,7 @@ def drain(spec: DrainSpec) -> DrainResponse:
         raise RayDoesNotAnswerError(f"no answer within {timeout:.0f} s") from error
     except (OSError, ValueError):
         gcs_address = join_host_port(address, port)
-        _run_in_ray_python(spec, timeout, DRAIN_PROGRAM, gcs_address, spec["node_id"], str(spec["timeout"]))
+        run_in_ray_python(spec, timeout, DRAIN_PROGRAM, gcs_address, spec["node_id"], str(spec["timeout"]))
     return {"accepted": True}
 
 
@@ -204,7 +204,7 @@ def _unregister_nodes(spec: StartSpec, node_ids: Sequence[str]) -> None:
                 reason=RAYLET_DEATH_MESSAGE,
             )
         return
-    _run_in_ray_python(
+    run_in_ray_python(
         spec, 2 * query_timeout, UNREGISTER_NODES_PROGRAM, join_host_port(host, port), str(query_timeout), *node_ids
     )
 
@@ -231,7 +231,7 @@ def _query_nodes_with_fallbacks(spec: NodeSpec, address: str) -> list[RayNodeInf
         pass
     try:
         remaining_seconds = deadline - time.monotonic()
-        response = _run_in_ray_python(
+        response = run_in_ray_python(
             spec,
             remaining_seconds,
             LIST_NODES_PROGRAM,
@@ -286,7 +286,7 @@ def _read_ray_environ(temp_dir: str) -> dict[str, str]:
     return {name: value for name, _, value in entries if name and not name.startswith("SAGE_CLUSTER_")}
 
 
-def _run_in_ray_python(spec: NodeSpec, timeout: float, program: str, *arguments: str) -> str:
+def run_in_ray_python(spec: NodeSpec, timeout: float, program: str, *arguments: str) -> str:
     import subprocess
 
     from sage_cluster.on_node.environment import environment_of, run

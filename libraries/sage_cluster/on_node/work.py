@@ -30,6 +30,8 @@ from sage_cluster.on_node.rest_api import (
     shorten_ray_message,
 )
 from sage_cluster.on_node.serve_options import find_changes_needing_restart
+from sage_cluster.on_node.serve_pin import pin_serve_config
+from sage_cluster.on_node.serve_status import summarise_application
 from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.waiting import wait_until
 from sage_cluster.on_node.work_packages import publish_packages, remove_unused_packages, replace_paths_with_uploads
@@ -181,7 +183,7 @@ def _replace_jobs_and_apps(
     """
     publish_packages(spec, ray_api, declared_work)
     if declared_work["serve"]:
-        ray_api.call("PUT", SERVE_API_PATH, declared_work["serve"])
+        ray_api.call("PUT", SERVE_API_PATH, pin_serve_config(declared_work["serve"], spec.get("pin", ())))
     elif current_work and current_work["serve"] and ray_api.fetch_serve_applications():
         ray_api.call("PUT", SERVE_API_PATH, {"applications": []})
     submission_ids = _reconcile_jobs(spec, ray_api, declared_work["jobs"], time.monotonic() + spec["timeout"])
@@ -351,10 +353,11 @@ def _build_status_rows(
     deployed_apps = ray_api.fetch_serve_applications() if ray_api and declared_work["serve"] else {}
     for application in (declared_work["serve"] or {}).get("applications", ()):
         name = application.get("name", "default")
-        app_status = deployed_apps.get(name, {})
-        rows.append(
-            _build_status_row("application", name, app_status.get("status", "NOT_STARTED"), app_status.get("message"))
-        )
+        summary = summarise_application(name, deployed_apps.get(name, {}))
+        message = "" if summary["state"] == "RUNNING" else summary["message"]
+        rows.append({"kind": "application", "name": name, "state": summary["state"], "message": message})
+        if summary["release"]:
+            rows[-1]["release"] = summary["release"]
     latest_runs = ray_api.fetch_latest_job_runs(submission_ids) if ray_api and declared_work["jobs"] else {}
     succeeded_job_keys, failure_by_job = read_succeeded_job_keys(spec), read_job_failures(spec)
     for name, job in declared_work["jobs"].items():

@@ -13,7 +13,8 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError
 from sage_cluster.model import NodeResult
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.on_node.protocol import ReleaseInventory
+from sage_cluster.on_node.deploy.pins import link_pinned_release
+from sage_cluster.on_node.protocol import PinLinkSpec, ReleaseInventory
 from sage_cluster.parallel import run_on_nodes
 from sage_cluster.provisioning.environments.own import Environment
 from sage_cluster.provisioning.environments.selection import open_environment
@@ -109,6 +110,15 @@ class Preparation:
         deployed = self.releases.record.deployed
         return bool(self.config.deploy.content) and not (deployed.default or deployed.get(node))
 
+    def supply_pinned_release(self, node: RayNode, release: Release) -> str:
+        """Give a node a release that applications are pinned to, and return its path. Raises NodeError or SshError."""
+        inventory = self.releases.query(node)
+        directory = release.find_directory(inventory) or self._install(
+            PreparedNode(node), inventory, release, switch=False
+        )
+        spec: PinLinkSpec = {**node.spec, "env": {}, "release": directory, "pin_name": release.name}
+        return self._context.nodes.call(node, link_pinned_release, spec, node.spec["answer_timeout"])["path"]
+
     def _supply_releases(self, prepared: PreparedNode, inventory: ReleaseInventory, kind: StartKind) -> None:
         node, record, is_repair = prepared.node, self.releases.record, self._context.coordinator.is_repairing
         starts_anew = inventory["running"] is None and (node.role == "head" or node.name in record.deployed.exceptions)
@@ -127,6 +137,9 @@ class Preparation:
                     self._link(prepared, inventory, deployed)
             except NodeError as error:
                 self.releases.warn(node.name, f"a restart would fail: {error.what}")
+        if not (self._is_dry_run or (prepared.applies_deployment and node.role == "head")):  # a new head ends a pin
+            for release in record.pinned_releases:
+                self.supply_pinned_release(node, release)
         prepared.node = replace(node, spec={**node.spec, "release": directory})
 
     def _link(self, prepared: PreparedNode, inventory: ReleaseInventory, release: Release) -> str:

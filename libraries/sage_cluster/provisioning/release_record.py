@@ -12,6 +12,8 @@ from sage_cluster.ssh.text import escape_control_characters
 MAX_HISTORY_LENGTH = 20
 EMPTY_INVENTORY: ReleaseInventory = {"installed": [], "current": "", "previous": "", "running": None}
 Inventories = Mapping[str, ReleaseInventory]
+ReplicaCounts = dict[str, dict[str, int]]
+"""The number of replicas of each deployment, by application."""
 
 
 def get_package_name(directory_name: str) -> str:
@@ -80,6 +82,25 @@ class Assignment:
 
 
 @dataclass(frozen=True)
+class Pin:
+    """The release of the declared Serve applications, and its ``paths`` on the nodes. It is false if there is none."""
+
+    release: Release = Release()
+    paths: tuple[str, ...] = ()
+
+    def __bool__(self) -> bool:
+        return bool(self.release)
+
+
+@dataclass(frozen=True)
+class UnfinishedRoll:
+    """The pin that a rolling restart has given to Serve, and the replicas that it has to bring back."""
+
+    pin: Pin
+    replicas: ReplicaCounts
+
+
+@dataclass(frozen=True)
 class ReleaseRecord:
     """The deployed and the running releases of one environment. It is false while nothing is deployed.
 
@@ -87,6 +108,7 @@ class ReleaseRecord:
     a controller that keeps no record has deployed; any other node has only missed a deployment. ``history`` has the
     releases to roll back to, oldest first. ``rollback`` is set if a rollback, with this id, chose the deployed release.
     ``undone`` has the packages that were rolled back, which a node that joined late may take for its previous ones.
+    ``pin`` holds the declared applications to one release from the time when the nodes differ until the next new head.
 
     In all methods, ``members`` are the names of the cluster's nodes, beginning with the head.
     """
@@ -97,9 +119,17 @@ class ReleaseRecord:
     history: tuple[Release, ...] = ()
     rollback: str | None = None
     undone: tuple[str, ...] = ()
+    pin: Pin = Pin()
+    roll: UnfinishedRoll | None = None
 
     def __bool__(self) -> bool:
         return bool(self.deployed)
+
+    @property
+    def pinned_releases(self) -> list[Release]:
+        """The releases that the declared applications may be running, which every node needs."""
+        pins = (self.pin, self.roll.pin) if self.roll else (self.pin,)
+        return list(dict.fromkeys(pin.release for pin in pins if pin))
 
     def needs_restart(self, node: str) -> bool:
         return not self.running.get(node).matches(self.deployed.get(node))
@@ -116,16 +146,28 @@ class ReleaseRecord:
         if former.matches(release):
             release = replace(release, packages=max(former.packages, release.packages, key=len))
         running = replace(self.running, default=release) if self.running.default.matches(release) else self.running
-        return ReleaseRecord(
-            Assignment(release), running, frozenset(linked), history[-MAX_HISTORY_LENGTH:], undone=self.undone
+        history = history[-MAX_HISTORY_LENGTH:]
+        return replace(
+            self,
+            deployed=Assignment(release),
+            running=running,
+            linked=frozenset(linked),
+            history=history,
+            rollback=None,
         )
 
     def roll_back(self, release: Release, operation_id: str) -> ReleaseRecord:
         """Return the record after a rollback of the whole cluster, which no node has followed yet."""
         position = max((index for index, each in enumerate(self.history) if each.matches(release)), default=0)
         undone = (*self.undone, *self.deployed.default.packages)[-MAX_HISTORY_LENGTH:]
-        return ReleaseRecord(
-            Assignment(release), self.running, frozenset(), self.history[:position], operation_id, undone
+        history = self.history[:position]
+        return replace(
+            self,
+            deployed=Assignment(release),
+            linked=frozenset(),
+            history=history,
+            rollback=operation_id,
+            undone=undone,
         )
 
     def relink(
@@ -162,7 +204,7 @@ class ReleaseRecord:
         """Return the record after an operator has restarted a node. A new head restarts every worker."""
         head, *workers = members
         if node == head:
-            return replace(self, running=self.deployed)
+            return replace(self, running=self.deployed, pin=Pin(), roll=None)
         record = replace(self, running=self.running.assign({node: self.deployed.get(node)}))
         if node in self.deployed.exceptions and self.deployed.exceptions.keys() >= set(workers):
             return record

@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from sage_cluster.context import ClusterContext
-from sage_cluster.errors import NodeError, SageError
+from sage_cluster.errors import NodeError, SageError, SshError
 from sage_cluster.model import NodeResult
-from sage_cluster.nodes.spec import RayNode, get_head_node
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes_by_name
 from sage_cluster.on_node.protocol import RayNodeInfo
 from sage_cluster.parallel import run_on_nodes
 from sage_cluster.provisioning.prepare import StartKind
+from sage_cluster.steps.application_watch import WorkNotBackError
+from sage_cluster.steps.roll_guard import RollGuard
+from sage_cluster.steps.roll_reversal import RollReversal
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 RESTART_NOT_BEGUN_PHASE = "waiting"
 """The phase that is reported for a worker whose restart never began."""
+WORKER_DOWN_ADVICE = "see to that first, then restart again, or add --no-check"
 
 
 class _RequiredWorkerDownError(Exception):
@@ -31,6 +35,7 @@ class RollingRestart:
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._worker_steps = WorkerSteps(context)
+        self._guard = RollGuard(context)
 
     def run(
         self,
@@ -38,42 +43,91 @@ class RollingRestart:
         required_worker_names: Collection[str],
         *,
         names_to_skip_if_down: Collection[str] = (),
+        check: bool = True,
     ) -> tuple[NodeResult, ...]:
-        """Drain, stop and start each worker in turn, waiting until Ray reports it as ALIVE before continuing.
+        """Drain, stop and start each worker in turn. The next one waits until it is ALIVE and the replicas are back.
 
         Workers that are already down are started first, or skipped if they are in ``names_to_skip_if_down``.
 
         ``required_worker_names`` lists the workers that must be up before another worker may be stopped. If one of them
         is down, the remaining workers are not restarted, and their results explain why.
+
+        If a Serve application does not return, the roll is undone. Without ``check``, it goes on if Serve does not say
+        which applications it has. Applications that changed their release or failed have a result too.
         """
         try:
             alive_names = {row["node_name"] for row in self._query_alive_nodes()[1]}
         except SageError as error:
             return tuple(NodeResult(node.name, False, RESTART_NOT_BEGUN_PHASE, error=str(error)) for node in workers)
         skipped_names = set(names_to_skip_if_down) - alive_names
-        workers, required_worker_names = (
-            [node for node in workers if node.name not in skipped_names],
-            set(required_worker_names) - skipped_names,
-        )
+        selected = [node for node in workers if node.name not in skipped_names]
         results: dict[str, NodeResult] = {}
-        failed_node_name = ""
-        for node in sorted(workers, key=lambda worker: worker.name in alive_names):
-            try:
-                result = (
-                    make_skipped_result(node.name, f"{failed_node_name} is away")
-                    if failed_node_name
-                    else self._restart_worker(node, required_worker_names)
-                )
-            except _RequiredWorkerDownError as error:
-                return tuple(
-                    results.get(worker.name, make_skipped_result(worker.name, str(error))) for worker in workers
-                )
-            results[node.name] = result
-            if not result.success and not failed_node_name:
-                failed_node_name = node.name
-        return tuple(results[node.name] for node in workers)
+        reversal, reason, advice = RollReversal(self._context), "", ""
+        try:
+            self._guard.begin([node.name for node in workers], check=check)
+            self._restart_in_turn(selected, alive_names, set(required_worker_names) - skipped_names, results)
+            others = self._guard.finish()
+        except _RequiredWorkerDownError as error:
+            reason, advice, others = str(error), WORKER_DOWN_ADVICE, []
+        except WorkNotBackError as error:
+            outcome = self._put_back(reversal, results)
+            failure = WorkNotBackError(f"{error.what}\n{outcome}", where=error.where, fix=error.fix)
+            reason, others = (
+                f"{error.where} did not return",
+                [NodeResult(error.where, False, "starting", error=str(failure))],
+            )
+        except (NodeError, SshError) as error:
+            reason, others = "the roll was cut short", [NodeResult("work", False, "waiting", error=str(error))]
+        return (
+            *(results.get(node.name) or make_skipped_result(node.name, reason, advice) for node in selected),
+            *others,
+        )
 
-    def _restart_worker(self, node: RayNode, required_worker_names: Collection[str]) -> NodeResult:
+    def _restart_in_turn(
+        self,
+        workers: Sequence[RayNode],
+        alive_names: Collection[str],
+        required_worker_names: Collection[str],
+        results: dict[str, NodeResult],
+    ) -> None:
+        """Add each worker's result to ``results``, in the order of their restarts."""
+        has_added_workers = False
+        for node in sorted(workers, key=lambda worker: worker.name in alive_names):
+            if node.name in alive_names:
+                self._guard.wait(has_added_workers=has_added_workers)
+            has_added_workers = node.name not in alive_names
+            results[node.name] = self._restart_worker(node, required_worker_names)
+            if not results[node.name].success:
+                raise _RequiredWorkerDownError(f"{node.name} is away")
+        self._guard.wait(has_added_workers=has_added_workers)
+
+    def _put_back(self, reversal: RollReversal, results: dict[str, NodeResult]) -> str:
+        """Undo the roll's steps in reverse order, update the workers' results, and return a sentence on the outcome."""
+        changed = reversal.select_changed(list(results))
+        has_changes = bool(changed) or self._guard.has_moved_applications
+        try:
+            with reversal.former_settings():
+                while changed:
+                    (node,) = get_worker_nodes_by_name(self._context.config.load(), [changed.pop()])
+                    result = self._restart_worker(node, (), partial(reversal.restore_release, node.name, changed))
+                    error = result.error or f"{node.name}: it has its former release and settings again"
+                    results[node.name] = replace(result, success=False, phase="putting back", error=error)
+                    if not result.success:
+                        return f"the roll has stopped, and {node.name} could not be put back"
+                    if not self._guard.is_update_pending:  # otherwise these workers were down, and have no replica
+                        self._guard.wait_for_replicas()
+            self._guard.put_back()
+        except (NodeError, SshError) as error:
+            return f"the roll has stopped, and putting it back has failed too: {error.where}: {error.what}"
+        if not has_changes:
+            return "the roll has stopped; it had changed no release and no setting"
+        self._guard.finish()
+        return "the roll has stopped and was put back; the former release and settings run"
+
+    def _restart_worker(
+        self, node: RayNode, required_worker_names: Collection[str], restore_release: Callable[[], None] | None = None
+    ) -> NodeResult:
+        """Restart a worker with the deployed release, or with the one that ``restore_release`` records."""
         start_time = time.monotonic()
         stop_details: Mapping[str, Any] = {}
         try:
@@ -96,7 +150,11 @@ class RollingRestart:
                 if not stop_result.success:
                     return stop_result
                 stop_details = stop_result.details
-            result = self._worker_steps.start([node], kind=StartKind.RESTART)[0]
+            if restore_release:
+                restore_release()
+            result = self._worker_steps.start([node], kind=StartKind.RESUME if restore_release else StartKind.RESTART)[
+                0
+            ]
         except SageError as error:
             result = NodeResult(node.name, False, "restarting", error=str(error))
         elapsed_seconds = time.monotonic() - start_time
@@ -121,12 +179,10 @@ class RollingRestart:
         return raylet["address"], [row for row in head_probe["nodes"] if row["state"] == "ALIVE"]
 
 
-def make_skipped_result(node_name: str, reason: str) -> NodeResult:
-    """Return a failed result for a worker whose restart was skipped because of a problem with another worker.
+def make_skipped_result(node_name: str, reason: str, advice: str = WORKER_DOWN_ADVICE) -> NodeResult:
+    """Return a failed result for a worker whose restart was skipped because of a problem elsewhere.
 
     ``reason`` describes that problem, for example "worker-2 is away".
     """
-    error = (
-        f"{node_name}: not restarted, because {reason}\n  -> see to that first, then restart again, or add --no-check"
-    )
+    error = f"{node_name}: not restarted, because {reason}" + (f"\n  -> {advice}" if advice else "")
     return NodeResult(node_name, False, RESTART_NOT_BEGUN_PHASE, error=error)

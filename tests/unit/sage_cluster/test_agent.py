@@ -27,7 +27,9 @@ from sage_cluster.on_node.authentication import client_environ
 from sage_cluster.on_node.deploy.deploy import deploy, rollback
 from sage_cluster.on_node.deploy.export import export
 from sage_cluster.on_node.deploy.inventory import inventory
+from sage_cluster.on_node.deploy.pins import link_pinned_release
 from sage_cluster.on_node.main import handle_json_request, handle_request
+from sage_cluster.on_node.serve_applications import list_applications, pin_applications
 from sage_cluster.on_node.shell_environ import export_environ
 from sage_cluster.on_node.watch import watch
 from sage_cluster.on_node.work_packages import store_package_chunk
@@ -57,6 +59,9 @@ COMMANDS = [
     rollback,
     export,
     inventory,
+    link_pinned_release,
+    list_applications,
+    pin_applications,
 ]
 
 

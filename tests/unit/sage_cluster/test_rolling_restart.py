@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -69,6 +70,7 @@ def roll(cluster: Cluster, tmp_path: Path, needed: list[str] | None = None) -> d
     context = ClusterContext.of(config, lambda *_: None)
     rolling = RollingRestart(context)
     rolling._worker_steps = cast("WorkerSteps", cluster)
+    rolling._guard = SimpleNamespace(begin=lambda *_, **__: None, wait=lambda **_: None, finish=list)
     results = rolling.run(get_worker_nodes(config.load()), NAMES if needed is None else needed)
     assert [result.name for result in results] == NAMES
     events = context.journal.last()

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 
 DEPLOY_DIR_NAME = "deploy"
 CURRENT_LINK_NAME = "current"
+PINS_DIR_NAME = "pins"
 MANIFEST_FILE_NAME = "manifest.json"
 PREVIOUS_RELEASE_FILE_NAME = "before"
 """File in each release that names its predecessor, skipping releases that differ only in configuration."""

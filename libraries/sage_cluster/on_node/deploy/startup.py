@@ -14,7 +14,11 @@ def _start(node_prefix, own_source):
     import os, site, sys
     from importlib.machinery import PathFinder
 
-    release, before = os.path.dirname(os.path.abspath(__file__)), list(sys.path)
+    release = os.path.dirname(os.path.abspath(__file__))
+    # A pinned application has its raylet's release on the path too, and must import nothing from it.
+    releases = os.path.dirname(os.path.dirname(os.path.dirname(release))) + "/releases"
+    others = [path for path in sys.path if path != release and os.path.dirname(os.path.dirname(path)) == releases]
+    sys.path[:] = before = [path for path in sys.path if path not in others]
     position = next((index for index, path in enumerate(before) if os.path.abspath(path) == release), len(before))
     site.addsitedir(release)
     added = [path for path in sys.path if path not in before]

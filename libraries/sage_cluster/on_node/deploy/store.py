@@ -7,6 +7,7 @@ The layout of ``<sage_home>/deploy`` is:
   ``before``, ``node``, ``signatures.json`` and ``manifest.json``. The manifest is written last.
 - ``dependencies/<digest>/``: the files of the dependencies, with a manifest and signatures. A release's link
   ``dependencies`` points here, and its ``site/`` has a link to each of their top-level entries.
+- ``pins/<name>``: a symlink to a release that Serve applications are pinned to.
 - ``current``: a symlink to the current release, which is replaced atomically.
 """
 
@@ -19,7 +20,7 @@ import os
 import re
 import shutil
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -28,6 +29,7 @@ from sage_cluster.on_node.deploy.environ import (
     CURRENT_LINK_NAME,
     DEPLOY_DIR_NAME,
     MANIFEST_FILE_NAME,
+    PINS_DIR_NAME,
     PREVIOUS_RELEASE_FILE_NAME,
 )
 from sage_cluster.on_node.deploy.signatures import get_stat_signature
@@ -227,16 +229,21 @@ class ReleaseStore:
         for name in filter(PARTIAL_BLOB_NAME_PATTERN.fullmatch, os.listdir(self.blobs_dir)):
             os.unlink(f"{self.blobs_dir}/{name}")
 
-    def prune_releases(self, num_releases_to_keep: int, pinned_packages: Iterable[str] = ()) -> list[str]:
+    def prune_releases(self, num_releases_to_keep: int, pinned_packages: Collection[str] = ()) -> list[str]:
         """Remove old releases, and return their names.
 
         The last ``num_releases_to_keep`` releases are kept, counting back from the current one. Releases that a running
-        process uses are also kept, as is the newest one of each pinned package. Uploaded files that no release needs
-        any more are deleted.
+        process uses are also kept, as are the newest one of each pinned package and the one that its pin links to.
+        Uploaded files that no release needs any more are deleted.
         """
         releases_to_keep, release = self.find_releases_in_use(), self.get_current_release()
         newest_by_package = {name.partition("-")[2]: name for name in self.list_installed_releases()}
         releases_to_keep.update(newest_by_package.get(package, "") for package in pinned_packages)
+        for link in self.root.glob(f"{PINS_DIR_NAME}/*"):
+            if link.name in pinned_packages:
+                releases_to_keep.add(link.resolve().name)
+            else:
+                link.unlink()
         for _ in range(num_releases_to_keep):
             releases_to_keep.add(release)
             release = self.get_previous_release(release)

@@ -1,0 +1,147 @@
+"""Keeps Serve's applications up during a rolling restart, and moves the declared ones to the deployed release."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from sage_cluster.context import ClusterContext
+from sage_cluster.errors import NodeError
+from sage_cluster.model import NodeResult
+from sage_cluster.on_node.protocol import ServeApplicationList
+from sage_cluster.provisioning.release_record import Pin, UnfinishedRoll
+from sage_cluster.steps.application_pin import ApplicationPinner
+from sage_cluster.steps.application_watch import STARTING_STATES, ApplicationWatch, is_answering, is_complete
+
+
+class RollGuard:
+    """The applications' part of one rolling restart. Methods raise NodeError or SshError.
+
+    Serve first replaces the declared applications' replicas, while the raylets run on. The new pin is recorded only
+    once that has worked, so a repair of the head before then restores the release that is known to run.
+    """
+
+    def __init__(self, context: ClusterContext) -> None:
+        self._context = context
+        self._watch, self._pinner = ApplicationWatch(context), ApplicationPinner(context)
+        self._former_pin = self._pin = self._pinner.releases.record.pin
+        self._moved: list[str] = []
+        self._updating: set[str] = set()
+        self._degraded: set[str] = set()
+        self._is_blind = self._is_update_pending = False
+
+    @property
+    def is_update_pending(self) -> bool:
+        """Whether Serve has been told to move the applications, and has not been seen to finish."""
+        return self._is_update_pending
+
+    @property
+    def has_moved_applications(self) -> bool:
+        return bool(self._moved)
+
+    def plan(self, names: Collection[str]) -> list[NodeResult]:
+        """Return what a roll of these workers would do to each application, and the warnings about it."""
+        answer, release = self._watch.query(), self._pinner.find_release_to_pin(names)
+        results = []
+        for name, warnings in self._find_warnings(answer, names):
+            steps = [f"move it to the release {release.name}"] if release and name in answer["declared"] else []
+            if steps or warnings:
+                details = {"steps": steps, "warnings": warnings}
+                results.append(NodeResult(f"application {name}", True, "checked", details=details))
+        return results
+
+    def begin(self, names: Collection[str], *, check: bool) -> None:
+        """Note the applications' replicas, give the warnings, and tell Serve to move the declared applications."""
+        unfinished = self._pinner.releases.record.roll
+        if unfinished and check:  # the applications may be short of replicas because of that attempt
+            self._watch.replicas = dict(unfinished.replicas)
+        try:
+            answer = self._watch.query()
+        except NodeError as error:
+            if check:
+                raise
+            self._is_blind = True
+            self._warn("work", f"the applications are neither waited for nor moved to a release: {error.what}")
+            return
+        known = set(self._watch.replicas)
+        if starting := {app["name"] for app in answer["applications"] if app["state"] in STARTING_STATES} - known:
+            answer["applications"] = ApplicationWatch(self._context).wait(optional=starting) or answer["applications"]
+        self._watch.remember(answer["applications"])
+        for name, warnings in self._find_warnings(answer, names):
+            for warning in warnings:
+                self._warn(f"application {name}", warning)
+        others = [each for each in answer["applications"] if each["name"] not in known]
+        self._degraded = {each["name"] for each in others if is_answering(each) and not is_complete(each)}
+        release = self._pinner.find_release_to_pin(names)
+        if release:
+            self._pin = self._pinner.supply(release) if answer["declared"] else Pin()
+        self._save_progress()
+        if answer["declared"] and (release or (unfinished and unfinished.pin != self._pin)):
+            self._context.report("work", f"moving to the release {self._pin.release.name or 'of the nodes'}")
+            self._is_update_pending, self._moved = True, answer["declared"]
+            failed_before = {each["name"] for each in others if each["state"] == "DEPLOY_FAILED"}
+            self._updating = (self._watch.replicas.keys() - failed_before).intersection(self._pinner.apply(self._pin))
+        else:
+            self._pinner.save(self._pin)
+
+    def wait(self, *, has_added_workers: bool = False) -> None:
+        """Return when the next worker may be stopped. Raises WorkNotBackError.
+
+        An application that was short of replicas gets time to use workers that were down, and to be updated.
+        """
+        if self._is_blind:
+            return
+        optional = self._degraded if has_added_workers else self._degraded & self._updating
+        self._watch.remember(self._watch.wait(updating=self._updating, optional=optional))
+        if self._is_update_pending:
+            self._is_update_pending, self._updating = False, set()
+            self._pinner.save(self._pin)
+        self._save_progress()
+
+    def wait_for_replicas(self) -> None:
+        """Wait for the applications' replicas alone, of whichever version. Raises WorkNotBackError."""
+        self._watch.wait()
+
+    def put_back(self) -> None:
+        """Return the declared applications to their former release, and wait for that. Raises WorkNotBackError."""
+        if self._moved:
+            self._pinner.save(self._former_pin)
+            self._context.report("work", "moving back")
+            moved = self._pinner.apply(self._former_pin)
+            self._watch.wait(updating=self._watch.replicas.keys() & moved, optional=self._degraded)
+
+    def finish(self) -> list[NodeResult]:
+        """Forget the roll, and return a result for each application that answers from the new release."""
+        self._pinner.releases.update(lambda record: replace(record, roll=None))
+        details = {"release": self._pin.release.name}
+        names = [name for name in self._moved if name in self._watch.replicas and name not in self._degraded]
+        return [NodeResult(f"application {name}", True, "running", details=details) for name in names]
+
+    def _save_progress(self) -> None:
+        roll = UnfinishedRoll(self._pin, dict(self._watch.replicas))
+        if (roll.replicas or roll.pin != self._former_pin) and roll != self._pinner.releases.record.roll:
+            self._pinner.releases.update(lambda record: replace(record, roll=roll))
+        if roll.replicas:
+            self._context.coordinator.publish_shared_config()  # another controller may repair, or repeat the command
+
+    def _find_warnings(self, answer: ServeApplicationList, names: Collection[str]) -> Iterator[tuple[str, list[str]]]:
+        record = self._pinner.releases.record
+        protected = record.roll.replicas if record.roll else {}
+        changes_release = any(map(record.needs_restart, names))
+        for application in answer["applications"]:
+            name, state, warnings = application["name"], application["state"], []
+            if name not in protected and not is_answering(application):
+                warnings.append(f"it is {state} already, so the roll does not wait for it")
+            elif name not in protected and not is_complete(application):
+                warnings.append(f"it is {state} and short of replicas; the roll keeps only those that it has")
+            if changes_release and name not in answer["declared"]:
+                warnings.append(
+                    "it is not declared in work.serve, so it keeps its classes, but its restarted replicas import "
+                    "modules of the new release; declare it, or deploy it again after 'sage-cluster restart'"
+                )
+            yield name, warnings
+
+    def _warn(self, subject: str, warning: str) -> None:
+        """Show a warning now, before anything stops, and again with the result."""
+        self._context.report(subject, f"warning: {warning}")
+        self._context.operations.warn(subject, f"{subject}: {warning}")
