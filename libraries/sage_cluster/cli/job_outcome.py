@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from sage_cluster.errors import NodeError
+from sage_cluster.on_node.log_limits import TRUNCATION_NOTICE
 from sage_cluster.on_node.rest_api import shorten_ray_message
 from sage_cluster.waiting import Deadline
 
@@ -95,8 +96,10 @@ class JobFollower:
 
         def print_new_text(text: str) -> None:
             nonlocal received_length
+            if not received_length and text.startswith(TRUNCATION_NOTICE.decode()):
+                self._printed_length = 0  # positions in the log have changed
             new_text = text[max(0, self._printed_length - received_length) :]
-            click.echo(new_text.replace("\0", ""), nl=False, color=True)  # a pruned log begins with a hole
+            click.echo(new_text.replace("\0", ""), nl=False, color=True)  # a log that 0.5.0 pruned has a hole
             self._printed_tail = (self._printed_tail + new_text)[-MAX_TAIL_LENGTH:]
             received_length += len(text)
             self._printed_length = max(self._printed_length, received_length)

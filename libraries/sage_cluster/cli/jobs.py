@@ -120,7 +120,7 @@ def logs(call: CliInvocation, follow: bool, name: str) -> None:
             # A pending job has no output yet, and an earlier job may have had its id.
             if not text and (client.is_pending(submission_id) or not print_saved_output(call, submission_id)):
                 sys.exit(client.run_ray_job_command("logs", "--", submission_id))
-        click.echo(text.lstrip("\0"), nl=False, color=True)  # a pruned log begins with a hole
+        click.echo(text.lstrip("\0"), nl=False, color=True)  # a log that 0.5.0 pruned has a hole
     except NodeError:
         if not print_saved_output(call, name):
             raise

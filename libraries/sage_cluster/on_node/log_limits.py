@@ -131,11 +131,10 @@ def _truncate_to_tail(path: str, tail_bytes: int) -> int:
     return size
 
 
-def iter_log_files(directory: str, max_bytes: int, *, counts_holes: bool = True) -> Iterator[LogFile]:
+def iter_log_files(directory: str, max_bytes: int) -> Iterator[LogFile]:
     """Yield each regular file in a directory tree, with the size that counts towards the limit ``max_bytes``.
 
-    A small file counts as a block, so that the limit bounds the number of files too. Unless ``counts_holes`` is true,
-    a large file counts only with the space that it occupies.
+    A small file counts as a block, so that the limit bounds the number of files too.
     """
     min_size = min(BLOCK_BYTES, max_bytes // 1000)
     for entry in iter_file_entries(directory):
@@ -143,10 +142,7 @@ def iter_log_files(directory: str, max_bytes: int, *, counts_holes: bool = True)
             file_stat = entry.stat(follow_symlinks=False)
         except OSError:
             continue
-        size = file_stat.st_size
-        if size > MAX_TRUNCATED_LOG_BYTES and not counts_holes:
-            size = min(size, file_stat.st_blocks * 512)
-        yield file_stat.st_mtime, max(size, min_size), entry.path
+        yield file_stat.st_mtime, max(file_stat.st_size, min_size), entry.path
 
 
 def iter_file_entries(directory: str) -> Iterator[os.DirEntry[str]]:

@@ -33,7 +33,7 @@ def get_log_size_warnings(directory: str, max_bytes: int | None, disk_capacity_b
     The limit is ``max_bytes`` or a quarter of the disk, whichever is smaller. ``max_bytes`` defaults to 1 GB.
     """
     limit = cap_to_disk(max_bytes or DEFAULT_WARNING_THRESHOLD_BYTES, disk_capacity_bytes)
-    files = iter_log_files(directory, limit, counts_holes=False)
+    files = iter_log_files(directory, limit)
     first_files = list(islice(files, MAX_FILES_OF_QUICK_SCAN + 1))
     saved_usage = _read_log_usage(directory) if len(first_files) > MAX_FILES_OF_QUICK_SCAN else None
     (count, total_bytes, largest_bytes, largest_path), is_complete = saved_usage or measure_log_usage(

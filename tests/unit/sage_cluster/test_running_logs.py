@@ -1,8 +1,10 @@
 """The logs of a running Ray are pruned, and those that tell why a node died go last."""
 
+import asyncio
 import os
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import pytest
 
@@ -90,7 +92,7 @@ def test_an_open_log_loses_its_beginning_only_if_it_endangers_the_disk(logs, mon
     with path.open("a") as file:
         prune_running_logs(str(logs), 2 * MIB)
         file.write("more\n")
-    assert (path.stat().st_size, path.stat().st_blocks * 512 < MIB) == (5 * MIB + 5, is_freed)
+    assert (path.stat().st_size < MIB, b"\0" in path.read_bytes()) == (is_freed, False)
     spec = {"temp_dir": str(logs.parents[1]), "log_dir": "", "log": path.name, "lines": 2}
     assert read_log(spec)["text"] == "line\nmore\n"
 
@@ -130,3 +132,56 @@ def test_a_repair_leaves_many_logs_to_the_watch_if_there_is_room(logs, tmp_path,
     assert bool(list_unarchived_log_dirs(arguments[0])) == waits
     save_logs(*arguments, 10)
     assert len(list_names(tmp_path / "saved")) == count
+
+
+def test_a_log_is_not_cut_under_a_writer_that_does_not_append(logs, monkeypatch):
+    monkeypatch.setattr(running_logs, "is_disk_filling", lambda _: True)
+    path = write_logs(logs, {"raylet.out": 5 * MIB}) / "raylet.out"
+    with path.open("r+") as file:
+        file.seek(0, os.SEEK_END)
+        prune_running_logs(str(logs), 2 * MIB)
+        file.write("more\n")
+    assert b"\0" not in path.read_bytes()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("beginning", [":job_id:01000000\n", "\0" * 4 * MIB], ids=["whole", "pruned by 0.5.0"])
+def test_ray_s_log_monitor_sends_a_cut_log_s_last_lines_to_its_job_alone(logs, beginning):
+    from ray._private.log_monitor import LogMonitor  # noqa: PLC0415 - importing Ray is slow
+
+    (logs / "old").mkdir(parents=True)
+    path = logs / f"worker-{'ab' * 28}-01000000-4194400.out"
+    path.write_text(beginning + "".join(f"step {number:.<99}\n" for number in range(50_000)))
+    os.utime(path, (1, 1))
+    prune_running_logs(str(logs), 2 * MIB)
+    batches = []
+    monitor = LogMonitor("127.0.0.1", str(logs), SimpleNamespace(publish_logs=batches.append), lambda _: False)
+    monitor.update_log_filenames()
+    monitor.open_closed_files()
+    while monitor.check_log_files_and_publish_updates():
+        pass
+    notice, *lines = (line for batch in batches for line in batch["lines"])
+    assert {batch["job"] for batch in batches} == {"01000000"}
+    assert ("removed" in notice, {len(line) for line in lines}, lines[-1][:10]) == (True, {104}, "step 49999")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", ["进度 50 %\n", "进度"], ids=["lines", "one long line"])
+def test_ray_s_jobs_api_follows_a_cut_log(logs, line):
+    from ray.dashboard.modules.job.utils import file_tail_iterator  # noqa: PLC0415 - importing Ray is slow
+
+    logs.mkdir(parents=True)
+    (path := logs / "job-driver-a.log").write_text(line * 900_000 + "done\n", encoding="utf-8")
+    os.utime(path, (1, 1))
+    prune_running_logs(str(logs), 2 * MIB + 1)
+
+    async def follow():
+        text = ""
+        async for lines in file_tail_iterator(str(path)):
+            if (text := text + "".join(lines or ())).endswith("done\n"):
+                break
+        return text
+
+    text = asyncio.run(asyncio.wait_for(follow(), 20))
+    assert text.splitlines()[1].startswith(("进", "度"))
+    assert (len(text) < MIB, "\0" in text) == (True, False)
