@@ -16,12 +16,15 @@ if TYPE_CHECKING:
 LOG_TAIL_BYTES = 200_000
 MAX_QUOTE_CHARACTERS = 300
 FULL_DISK_FREE_BYTES = 2**20
+MAX_LAST_WORDS_AGE_SECONDS = 60
+PID_PATTERN = re.compile(r"^\[[^]\n]* [A-Z] (\d+) \d+\] ", re.MULTILINE)
 MESSAGE_START = r'(?:^|\.(?:cc|h):\d+: |"message":")'
 """Matches the place where a message begins. Further on, it can quote the last words of another node or of a worker."""
 LAST_WORDS_PATTERN = re.compile(
     r"agent failed, agent_name = (?P<agent>\w+)"
     rf"|{MESSAGE_START}(?P<sigterm>(?:GCS server )?received SIGTERM)"
     r"|^\[[^]\n]* C \d+ \d+\] (?P<fatal>.+)"
+    rf"|{MESSAGE_START}(?P<lost_gcs>Failed to connect to GCS within .+)"
     rf"|{MESSAGE_START}(?P<signal>\*\*\* SIG(?!TERM)[A-Z]+ received.*)"
     rf"|{MESSAGE_START}(?P<exception>Unhandled exception: .+)",
     re.MULTILINE,
@@ -41,7 +44,7 @@ def diagnose_exit(
     if _has_rebooted(record, is_in_image=is_in_image):
         return report("reboot", "the machine has booted since Ray started")
     match = LAST_WORDS_PATTERN.search(_read_tail(f"{record['log_dir']}/{log_name}"))
-    if not match and (match := LAST_WORDS_PATTERN.search(_read_tail(f"{record['log_dir']}/{log_name[:-3]}err"))):
+    if not match and (match := _find_own_last_error(f"{record['log_dir']}/{log_name}")):
         log_name = f"{log_name[:-3]}err"
     kind = match.lastgroup if match else None
     free_bytes, total_bytes = get_disk_space(record["log_dir"])
@@ -59,6 +62,22 @@ def diagnose_exit(
     else:
         cause = report("unknown", f"the {name} left no last error, as after SIGKILL", log_name)
     return cause
+
+
+def _find_own_last_error(output_path: str) -> re.Match[str] | None:
+    """Search the standard error beside a server's output. Workers write there too, until they have connected."""
+    error_path = f"{output_path[:-3]}err"
+    with suppress(OSError):
+        if os.stat(error_path).st_mtime < os.stat(output_path).st_mtime - MAX_LAST_WORDS_AGE_SECONDS:
+            return None  # the server wrote on after it
+    own_pids = PID_PATTERN.findall(_read_tail(output_path))[-1:]
+    lines, is_own = [], True
+    for line in _read_tail(error_path).splitlines():
+        if own_pids and (writer := PID_PATTERN.match(line)):  # a stack trace follows its writer's line
+            is_own = writer[1] in own_pids
+        if is_own:
+            lines.append(line)
+    return LAST_WORDS_PATTERN.search("\n".join(lines))
 
 
 def _has_rebooted(record: RunRecord, *, is_in_image: bool) -> bool:

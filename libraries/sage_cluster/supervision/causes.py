@@ -12,7 +12,7 @@ UNKNOWN_CAUSE = "unknown"
 CAUSES_BEFORE_REBOOT = (UNKNOWN_CAUSE, "terminated", "agent died")
 NODE_COMMAND_BY_CAUSE = {
     "reboot": "journalctl --boot -1 --lines 100",
-    "out of memory": "dmesg",
+    "out of memory": "sudo dmesg",
     "disk full": "df -h",
     "address changed": "ip -br address",
 }

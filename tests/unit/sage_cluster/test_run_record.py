@@ -115,6 +115,7 @@ def test_an_address_is_lost_only_if_the_machine_had_it(tmp_path, monkeypatch, ha
         (f"{SIGTERM}{AGENT}agent_name = dashboard_agent.\n", True, "terminated"),
         (HARMLESS + FATAL, True, "ray error"),
         ("*** SIGSEGV received at time=1 ***\n", False, "ray error"),
+        ("[2027 E 1 1] (raylet) rpc_client.h:1: Failed to connect to GCS within 60 seconds.\n", False, "ray error"),
         (FATAL.replace("it\n", "No space left on device\n"), False, "disk full"),
     ],
 )
@@ -123,6 +124,19 @@ def test_the_cause_follows_from_the_evidence(tmp_path, name, log, follows_oom_ki
     (tmp_path / name).write_text(log)
     record = record_run(str(tmp_path), [make_raylet(tmp_path)], "")
     assert diagnose_exit(record, "raylet", follows_oom_kill=follows_oom_kill)["cause"] == cause
+
+
+@pytest.mark.parametrize(
+    ("errors", "age"),
+    [(FATAL.replace("C 1 1", "C 7 7") + "*** SIGABRT received ***\n", 0), ("*** SIGSEGV received ***\n", 3600)],
+    ids=["another pid", "long ago"],
+)
+def test_a_worker_s_abort_is_not_the_raylet_s_cause(tmp_path, errors, age):
+    (tmp_path / "raylet.out").write_text(HARMLESS)
+    (path := tmp_path / "raylet.err").write_text(errors)
+    os.utime(path, (path.stat().st_mtime - age,) * 2)
+    record = record_run(str(tmp_path), [make_raylet(tmp_path)], "")
+    assert diagnose_exit(record, "raylet", follows_oom_kill=True)["cause"] == "out of memory"
 
 
 def test_the_log_of_another_node_in_the_session_is_no_evidence(tmp_path):
