@@ -28,6 +28,8 @@ def roll_back(context: ClusterContext, nodes: Sequence[RayNode]) -> OperationRes
     if record:
         result = _roll_back_together(context, releases, record)
     else:
+        if not context.coordinator.is_resuming_operation:  # the first attempt has passed this check
+            _refuse_undone_releases(releases.record, nodes, inventories)
         result = _roll_back_each(context, releases, nodes, inventories)
     releases.apply_if_stopped()
     return result
@@ -57,6 +59,21 @@ def _plan_common_rollback(
             )
         return None
     return record.roll_back(target, operation_id)
+
+
+def _refuse_undone_releases(record: ReleaseRecord, nodes: Sequence[RayNode], inventories: Inventories) -> None:
+    """Raise DeploymentError if a node's own previous release was rolled back, as after it joined late."""
+    redeployed = {package for release in (*record.history, record.deployed.default) for package in release.packages}
+    for node in nodes:
+        package = get_package_name(inventories[node.name]["previous"]) if node.name in inventories else ""
+        if package in record.undone and package not in redeployed:
+            own = " ".join(sorted(record.deployed.exceptions))
+            raise DeploymentError(
+                f"it would go back to {package}, which was rolled back; nothing was changed",
+                where=node.name,
+                fix="deploy the version that you need"
+                + (f", or withdraw only the nodes' own releases: sage-cluster deploy --rollback {own}" if own else ""),
+            )
 
 
 def _roll_back_together(context: ClusterContext, releases: ReleaseTracker, record: ReleaseRecord) -> OperationResult:

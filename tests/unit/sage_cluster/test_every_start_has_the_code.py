@@ -84,3 +84,16 @@ def test_a_started_node_runs_the_code_of_the_cluster(tmp_path, monkeypatch, ray_
     assert not WAYS[way](operator)
     assert ("c" if way in WAYS_TO_ADD or situation is listed else "b") in shop.running()
     assert shop.running_code() == dict.fromkeys(shop.running(), code)
+
+
+def test_no_rollback_brings_back_a_release_that_was_rolled_back(tmp_path, monkeypatch):
+    shop = Shop(tmp_path / "cluster", monkeypatch, workers="a")
+    assert all(shop.deploy(code).success for code in ("old", "good"))
+    shop.alice.config.add_worker_ssh_host("late", 22)
+    assert shop.deploy("bad").success
+    assert shop.alice.deployment.rollback().success
+    assert shop.deploy("canary", ["a"]).success
+    assert "sage-cluster deploy --rollback a" in shop.alice.deployment.rollback().message
+    assert shop.alice.deployment.rollback(names=["a"]).success
+    assert shop.alice.start_cluster().success
+    assert set(shop.running_code().values()) == {"good"}
