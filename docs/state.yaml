@@ -33,6 +33,7 @@ events:
   quarantined: A node has used up its repairs, or fails its health check.
   unhealthy: A node fails its health check, but is not drained.
   drained, drain failed: The outcome of draining a worker that fails its health check.
+  application unhealthy, application recovered: A declared Serve application has not been RUNNING for 15 s, or has been again.
   work restored: Declared work was resubmitted.
   job failed, job given up: A declared job failed; the second follows if no retry is left.
   stop completed: The supervisor stopped a head that had missed a stop.

@@ -33,18 +33,25 @@ def find_ended_parts(record: RunRecord | None, raylet: Process | None, processes
 
 
 def is_jobs_api_silent(spec: NodeSpec, address: str) -> bool:
-    """Return whether the head's dashboard accepts a request about a job, but does not answer in time."""
+    """Return whether the head's dashboard accepts a request about a job, but does not answer in a status's time."""
+    return ask_jobs_api(spec, address, spec["answer_timeout"] / 6) == "silent"
+
+
+def ask_jobs_api(spec: NodeSpec, address: str, timeout: float) -> str:
+    """Ask the head's dashboard about a job. Return "answered", "silent", or "refused", as while it starts."""
     from sage_cluster.on_node.authentication import read_stored_token
     from sage_cluster.on_node.http_get import http_get
     from sage_cluster.on_node.ray_view import get_dashboard_host
 
     host, token = get_dashboard_host(spec, address), read_stored_token(spec["temp_dir"])
-    with suppress(OSError, ValueError):  # a starting dashboard refuses, and a healthy one answers 404
-        try:
-            http_get(host, spec["dashboard_port"], UNKNOWN_JOB_PATH, spec["answer_timeout"] / 6, token)
-        except (TimeoutError, socket.timeout):  # these differ in Python 3.9
-            return True
-    return False
+    try:
+        with suppress(ValueError):  # a healthy one answers 404
+            http_get(host, spec["dashboard_port"], UNKNOWN_JOB_PATH, timeout, token)
+    except (TimeoutError, socket.timeout):  # these differ in Python 3.9
+        return "silent"
+    except OSError:
+        return "refused"
+    return "answered"
 
 
 def restart_part(record: RunRecord, role: str, raylet: Process) -> None:

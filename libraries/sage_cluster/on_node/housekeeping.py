@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.authentication import read_stored_token
 from sage_cluster.on_node.conditions import get_used_percent
-from sage_cluster.on_node.damage import JOBS_API_PART, find_ended_parts, is_jobs_api_silent, restart_part
+from sage_cluster.on_node.damage import JOBS_API_PART, ask_jobs_api, find_ended_parts, restart_part
 from sage_cluster.on_node.processes import is_alive
 from sage_cluster.on_node.run_record import record_run, select_parts
 from sage_cluster.on_node.running_logs import prune_running_logs
@@ -45,8 +45,8 @@ class Housekeeper:
         self._get_watched = get_watched
         self._ended_parts: list[str] = []
         self._part_processes: list[Process] = []
-        self._jobs_api_silent_since: float | None = None
-        self._is_jobs_api_hung = False
+        self.answering_dashboard_pid = self.hung_dashboard_pid = 0
+        """The dashboard that answered last, and the one that has not answered since."""
         self._archived_for_node_id = ""
         self._parts_lock = threading.Lock()
 
@@ -67,7 +67,7 @@ class Housekeeper:
         if not raylet or not self.record or self.record["node_id"] != raylet.node_id:
             return None
         ended_parts = [role for role in self._ended_parts if role != "dashboard"]
-        return [*ended_parts, JOBS_API_PART] if self._is_jobs_api_hung else ended_parts
+        return [*ended_parts, JOBS_API_PART] if self.hung_dashboard_pid else ended_parts
 
     def check_parts(self) -> None:
         """Find the servers that have ended. The process table is scanned only for a new raylet or after an exit."""
@@ -80,6 +80,8 @@ class Housekeeper:
             # An earlier release may have started Ray, and left no record.
             record = record_run(spec["temp_dir"], processes, read_stored_token(spec["temp_dir"]))
             self._part_processes = list(select_parts(processes).values())
+            if not is_same_run:
+                self.hung_dashboard_pid = 0
             self._ended_parts, self.record = find_ended_parts(record, raylet, processes), record
 
     def restart_ended_part(self, role: str) -> None:
@@ -92,15 +94,15 @@ class Housekeeper:
                     restart_part(self.record, role, raylet)
 
     def check_jobs_api(self) -> None:
-        """Ask the head's jobs API. It hangs once it has been silent for ``answer_timeout`` seconds."""
+        """Ask the head's jobs API. It hangs from a request without an answer in ``answer_timeout`` to the next answer."""
         spec, raylet = self._get_watched()
-        has_dashboard = any(process.role == "dashboard" for process in self._part_processes)
-        asked_at = time.monotonic()
-        if raylet and has_dashboard and is_jobs_api_silent(spec, raylet.address):
-            self._jobs_api_silent_since = self._jobs_api_silent_since or asked_at
-            self._is_jobs_api_hung = asked_at - self._jobs_api_silent_since >= spec["answer_timeout"]
-        else:
-            self._jobs_api_silent_since, self._is_jobs_api_hung = None, False
+        dashboard = next((process for process in self._part_processes if process.role == "dashboard"), None)
+        if raylet and dashboard:
+            outcome = ask_jobs_api(spec, raylet.address, spec["answer_timeout"])
+            if outcome == "answered":
+                self.answering_dashboard_pid, self.hung_dashboard_pid = dashboard.pid, 0
+            elif outcome == "silent":
+                self.hung_dashboard_pid = dashboard.pid
 
     def measure_disks(self) -> None:
         """Measure each disk that has ``temp_dir``, ``log_dir`` or spilled objects, under its first directory's name."""

@@ -815,6 +815,7 @@ class Heartbeat(TypedDict):
     nodes: FailFastList[RayNodeInfo] | None
     dashboard_wanted: bool
     release: NotRequired[str | None]
+    has_dashboard_answered: NotRequired[bool]
     damaged_parts: NotRequired[FailFastList[str] | None]
     disks: NotRequired[SizeLimitedDict[int]]
 

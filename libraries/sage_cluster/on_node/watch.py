@@ -193,6 +193,8 @@ class RayProcessMonitor:
         dashboard = self._find_watched("dashboard")
         if not dashboard or not state_files.find_state_path(self._spec["temp_dir"], DASHBOARD_COMMAND_FILE):
             return
+        if dashboard.pid != self._housekeeper.hung_dashboard_pid:  # its successor is still starting
+            return
         processes, family = find_session_processes(self._spec["temp_dir"]), [dashboard]
         for parent in family:
             family.extend(process for process in processes if process.parent == parent.pid)
@@ -232,7 +234,7 @@ class RayProcessMonitor:
             self._watch_new_processes()
 
     def _build_heartbeat(self) -> Heartbeat:
-        raylet = self._find_watched("raylet")
+        raylet, dashboard = self._find_watched("raylet"), self._find_watched("dashboard")
         suspended_roles = [
             process.role
             for process in self._watched_processes.values()
@@ -247,6 +249,7 @@ class RayProcessMonitor:
             "release": get_running_package(raylet.environ) if raylet else None,
             "nodes": self._ray_nodes,
             "dashboard_wanted": self._spec["role"] == "head" and self._spec["dashboard"],
+            "has_dashboard_answered": bool(dashboard and dashboard.pid == self._housekeeper.answering_dashboard_pid),
             "damaged_parts": self._housekeeper.list_damaged_parts(raylet),
             "disks": self._housekeeper.used_percent_by_directory,
         }

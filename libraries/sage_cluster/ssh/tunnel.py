@@ -42,6 +42,7 @@ def open_tunnel(
     client's first bytes. It returns the reply to send, or empty bytes to forward the connection.
     """
     pool.get_connection(target).open_forwarded_channel(*remote_address).close()  # fail before any client connects
+    shown_errors: set[str] = set()
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:
@@ -55,7 +56,9 @@ def open_tunnel(
                             channel.sendall(first_chunk)
                             _relay_data(self.request, channel)  # type: ignore[arg-type]  # a channel is used as a socket
             except SageError as error:
-                log.warning("%s", error)
+                if str(error) not in shown_errors:  # a client retries many times while the server restarts
+                    shown_errors.add(str(error))
+                    log.warning("%s", error)
 
     try:
         server = _TunnelServer((LOOPBACK_ADDRESS, port), Handler)

@@ -52,9 +52,14 @@ def check_dashboard(journal: Journal, record: NodeRecord, verdict: HealthVerdict
         record.parts[DASHBOARD_PART] = DamagedPart(reason=verdict.reason)
         journal.record("damaged", node=record.name, part=DASHBOARD_PART, reason=verdict.reason)
         record_unknown_cause(journal, record, "dashboard.log")
-    elif verdict.state is Health.RUNNING and DASHBOARD_PART in record.parts:
+    elif verdict.state is Health.RUNNING and DASHBOARD_PART in record.parts and _has_dashboard_answered(record):
         del record.parts[DASHBOARD_PART]
         journal.record("restored", node=record.name, part=DASHBOARD_PART)
+
+
+def _has_dashboard_answered(record: NodeRecord) -> bool:
+    heartbeat = record.heartbeat
+    return bool(heartbeat and (heartbeat.get("has_dashboard_answered", True) or not heartbeat["dashboard_wanted"]))
 
 
 def check_parts(
@@ -72,6 +77,8 @@ def check_parts(
         return False
     previous_parts = record.list_damaged_parts()
     for name, reason in DESCRIPTION_BY_DAMAGED_PART.items():
+        if name == DASHBOARD_PART:  # heartbeats do not list it
+            continue
         if name not in reported_parts:
             if name in previous_parts:
                 record.parts[name].reason, record.parts[name].restored_at = "", now

@@ -14,9 +14,11 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import WORK_DIGEST_KEY
 from sage_cluster.errors import ClusterBusyError, ConfigError, SageError
 from sage_cluster.nodes.spec import get_head_node
+from sage_cluster.operation import Kind, get_operation_kind
 from sage_cluster.parallel import run_on_nodes
 from sage_cluster.steps.former_heads import FormerHeadTracker
 from sage_cluster.steps.worker_steps import WorkerSteps
+from sage_cluster.supervision.applications import ApplicationMonitor
 from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.job_retries import JobRetrier
 from sage_cluster.supervision.leadership import Leadership
@@ -43,6 +45,7 @@ class MaintenanceTasks:
         self._may_repair = may_repair
         self._coordinator = self._context.coordinator
         self._job_retrier = JobRetrier(repairer)
+        self._application_monitor = ApplicationMonitor(self._context)
         self.has_all_workers = False
         """False while a missing worker may still be repaired."""
         self._head_id = self._restored_head_id = ""
@@ -52,6 +55,7 @@ class MaintenanceTasks:
     def start(self) -> None:
         for name, task, wake_event in (
             ("work", self._restore_workloads_or_retry_jobs, self._head_changed),
+            ("applications", self._watch_applications, self._stop_event),
             ("health checks", self._drain_unhealthy_workers, self._stop_event),
             ("heads", self._stop_leftover_heads, self._stop_event),
         ):
@@ -110,6 +114,13 @@ class MaintenanceTasks:
             self._restored_head_id = head_id
         elif head_id and self._coordinator.intent.value(WORK_DIGEST_KEY):
             self._job_retrier.poll_or_submit_retries(has_all_workers=self.has_all_workers)
+
+    def _watch_applications(self) -> None:
+        holder = self._context.operations.current()
+        if self._leadership.other_operator_is_active or (holder and get_operation_kind(holder) is not Kind.REPAIR):
+            self._application_monitor.forget_pending()
+        elif self._head_id and self._coordinator.intent.value(WORK_DIGEST_KEY):
+            self._application_monitor.poll()
 
     def _drain_unhealthy_workers(self) -> None:
         try:

@@ -15,6 +15,7 @@ from sage_cluster.provisioning.releases import ReleaseTracker
 from sage_cluster.supervision.alerts import Event
 from sage_cluster.supervision.health import Health, NodeRecord
 from sage_cluster.supervision.leadership import Leadership
+from sage_cluster.work_manager import load_declared_workloads
 
 if TYPE_CHECKING:
     from wsgiref.simple_server import WSGIServer
@@ -43,6 +44,7 @@ class MetricsExporter:
         self._context = context
         self._leadership = leadership
         self._alert_counts: Counter[tuple[str, str]] = Counter()
+        self._is_unhealthy_by_application: dict[str, bool] = {}
         self._lock = threading.Lock()
         self._server: WSGIServer | None = None
         self._endpoint: tuple[str, int | None] | None = None
@@ -51,6 +53,8 @@ class MetricsExporter:
     def __call__(self, event: Event) -> None:
         with self._lock:
             self._alert_counts[event["event"], event.get("job", event["node"])] += 1
+            if name := event.get("application"):
+                self._is_unhealthy_by_application[name] = event["event"] == "application_unhealthy"
 
     def serve(self, host: str, port: int | None) -> None:
         """Serve metrics at the given address, or stop serving if ``port`` is None.
@@ -102,7 +106,13 @@ class MetricsExporter:
         yield disks
         yield from self._collect_releases()
         with self._lock:
-            alert_counts = self._alert_counts.copy()
+            alert_counts, is_unhealthy = self._alert_counts.copy(), self._is_unhealthy_by_application.copy()
+        applications = GaugeMetricFamily(
+            "sage_cluster_application_unhealthy", "1 while a declared application is unhealthy.", labels=["application"]
+        )
+        for name in self._get_application_names():
+            applications.add_metric([name], is_unhealthy.get(name, False))
+        yield applications
         for label, counter_specs, label_values in (
             ("node", NODE_COUNTER_SPECS_BY_ALERT, states),
             ("job_name", JOB_COUNTER_SPECS_BY_ALERT, self._get_job_names()),
@@ -150,3 +160,10 @@ class MetricsExporter:
             return list(self._context.config.load().work.jobs)
         except ConfigError:
             return []
+
+    def _get_application_names(self) -> list[str]:
+        try:
+            serve_config = load_declared_workloads(self._context.config)["serve"] or {}
+        except ConfigError:
+            return []
+        return [application.get("name", "default") for application in serve_config.get("applications", ())]
