@@ -31,6 +31,7 @@ from sage_cluster.progress import ProgressCallback, log_progress
 from sage_cluster.state.holder import current_timestamp
 from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_remove
 from sage_cluster.steps.former_heads import FormerHeadTracker
+from sage_cluster.steps.losses import add_losses_to_plan, warn_of_losses
 from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.roll_guard import RollGuard
 from sage_cluster.steps.start import HeadAndWorkersStarter
@@ -98,7 +99,9 @@ class ClusterManager:
         """
         validate_operation_options(force=force, wait=wait, dry_run=dry_run)
         if dry_run:
-            return self._dry_run("stop cluster", DryRunPlanner(self._context).plan_stop)
+            return self._dry_run(
+                "stop cluster", lambda: add_losses_to_plan(self._context, DryRunPlanner(self._context).plan_stop())
+            )
         current_operation = self.operations.current()
         if (
             current_operation is not None and get_operation_kind(current_operation) is Kind.REPAIR
@@ -131,13 +134,16 @@ class ClusterManager:
             return self._dry_run(
                 "restart cluster",
                 lambda: (
-                    *DryRunPlanner(self._context).plan_rolling_restart(),
+                    *add_losses_to_plan(
+                        self._context, DryRunPlanner(self._context).plan_rolling_restart(), is_rolling=True
+                    ),
                     *RollGuard(self._context).plan(self.workers.list_workers()),
                 ),
             )
         if dry_run:
             return self._dry_run(
-                "restart cluster", lambda: self._make_planner(is_restart=True).plan_start(restart=True)
+                "restart cluster",
+                lambda: add_losses_to_plan(self._context, self._make_planner(is_restart=True).plan_start(restart=True)),
             )
         if rolling:
             operation = Operation(
@@ -253,6 +259,7 @@ class ClusterManager:
             stop_results = []
             if is_new_move or head_move.is_state_transfer_pending():
                 stop_results.append(self._stop_non_systemd_supervisor())
+                warn_of_losses(self._context, [self._shared_config.load().head.host])
                 head_move.stop_old_cluster()
             if not head_move.transfer_state_to_new_head():
                 return [*stop_results, self._start_supervisor()]

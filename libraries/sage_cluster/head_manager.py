@@ -23,6 +23,7 @@ from sage_cluster.operations.operations import OperationFunction
 from sage_cluster.options import validate_operation_options
 from sage_cluster.state.auth_token import read_token
 from sage_cluster.steps.head import check_dashboard, start_head
+from sage_cluster.steps.losses import warn_of_losses
 from sage_cluster.steps.restart_check import prepare_restart
 from sage_cluster.steps.worker_steps import WorkerSteps
 
@@ -198,4 +199,5 @@ class HeadManager:
         return start_head(self._context, request, on_stage).result
 
     def _stop(self, force: bool) -> NodeResult:
+        warn_of_losses(self._context, [self._config.load().head.host])
         return WorkerSteps(self._context).stop([get_head_node(self._config.load())], force)[0]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from sage_cli.deprecation import accept_deprecated_arguments, accept_deprecated_positional, warn_deprecated
 from sage_cluster import compat
@@ -23,6 +23,7 @@ from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.target import Target
 from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
 from sage_cluster.steps.application_pin import ApplicationPinner
+from sage_cluster.steps.losses import describe_dropped_settings, warn_of_losses
 from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.rolling_restart import RESTART_NOT_BEGUN_PHASE, RollingRestart
 from sage_cluster.steps.survey import probe_cluster
@@ -65,13 +66,18 @@ class WorkerManager:
 
     @accept_deprecated_positional("names", "wait")
     def stop_workers(
-        self, force: bool = False, *, names: Sequence[str] | None = None, wait: float = 0.0
+        self, force: bool = False, *, names: Sequence[str] | None = None, wait: float = 0.0, drain: bool = False
     ) -> OperationResult:
         """Stop all workers, or the named workers. An unreachable worker gets a failed result.
 
-        If ``force`` is true, Ray's processes are killed immediately with SIGKILL.
+        If ``force`` is true, Ray's processes are killed immediately with SIGKILL. With ``drain``, running work has
+        ``cluster.drain_timeout`` seconds to finish first. Raises ValueError if both are true.
         """
-        validate_operation_options(names=names, wait=wait, force=force)
+        validate_operation_options(names=names, wait=wait, force=force, drain=drain)
+        if force and drain:
+            raise ValueError("stop_workers: force ends the work that drain would wait for; leave out one of them")
+        if drain:
+            return self._run_worker_operation(names, "stop", self._drain_and_mark_unwanted, wait, drain=True)
         return self._run_worker_operation(
             names, "stop", lambda nodes: self._mark_unwanted_and_stop(nodes, force), wait, force=force
         )
@@ -124,6 +130,7 @@ class WorkerManager:
                 return [node for node in nodes if node.name not in results or results[node.name].success]
 
             ApplicationPinner(self._context).follow_restart([node.name for node in get_nodes_without_failure()])
+            warn_of_losses(self._context, [node.name for node in get_nodes_without_failure()])
             # The workers stay wanted, so the supervisor brings back any that are cut off now.
             results |= {result.name: result for result in self._worker_steps.stop(get_nodes_without_failure(), False)}
             results |= {
@@ -199,21 +206,13 @@ class WorkerManager:
                 configured_names |= {
                     key[1] for key in self._config.compare().recorded_settings if key[0] == WORKER_ENTRY_SECTION
                 }
-            previously_supervised_names = self._membership.read_wanted_nodes()
-            self._membership.mark_unwanted(node.name for node in nodes)
-            results = run_on_nodes(
-                self._context,
-                nodes,
-                lambda node: self._worker_steps.remove(node, node.name in configured_names),
-                running_phase="draining",
-                success_phase="removed",
-            )
+            results = self._drain_and_mark_unwanted(nodes, configured_names, "removed")
             for node, result in zip(nodes, results, strict=True):
                 if result.success:
+                    for warning in describe_dropped_settings(self._config, node.name):
+                        self._context.operations.warn(node.name, warning)
                     self._context.coordinator.update_shared_config({(WORKER_ENTRY_SECTION, node.name): None})
                     self._config.file.remove_worker_ssh_host(node.target.host, node.target.port, name=node.name)
-                elif node.name in previously_supervised_names:
-                    self._membership.mark_wanted([node.name])
             removed_names = [result.name for result in results if result.success]
             ReleaseTracker(self._context, self._config.load()).update(lambda record: record.forget(removed_names))
             return results
@@ -348,7 +347,25 @@ class WorkerManager:
 
     def _mark_unwanted_and_stop(self, nodes: Sequence[RayNode], force: bool) -> tuple[NodeResult, ...]:
         self._membership.mark_unwanted(node.name for node in nodes)
+        warn_of_losses(self._context, [node.name for node in nodes])
         return self._worker_steps.stop(nodes, force)
+
+    def _drain_and_mark_unwanted(
+        self, nodes: Sequence[RayNode], configured_names: Collection[str] | None = None, success_phase: str = "stopped"
+    ) -> tuple[NodeResult, ...]:
+        """Drain and stop workers in parallel. One that cannot be drained stays supervised."""
+        previously_supervised_names = self._membership.read_wanted_nodes()
+        self._membership.mark_unwanted(node.name for node in nodes)
+        results = run_on_nodes(
+            self._context,
+            nodes,
+            lambda node: self._worker_steps.remove(node, configured_names is None or node.name in configured_names),
+            running_phase="draining",
+            success_phase=success_phase,
+        )
+        if failed_names := previously_supervised_names & {result.name for result in results if not result.success}:
+            self._membership.mark_wanted(failed_names)
+        return results
 
     def _add_to_config(self, worker: Worker, name: str, *, was_cluster_member: bool) -> None:
         """Record a newly joined worker in the configuration file and in the cluster's shared state.

@@ -27,6 +27,7 @@ class Nodes:
         self.busy: set[str] = set()
         self.blocked: dict[str, str] = {}
         self.dashboard: dict[str, Any] | None = None
+        self.work: list[dict[str, str]] = []
         self.did: list[str] = []
         self.supervisor: list[str] = []
         self.meanwhile: Callable[[], object] = lambda: None
@@ -100,6 +101,16 @@ def play_nodes(monkeypatch: pytest.MonkeyPatch) -> Nodes:
         methods[name] = getattr(played, name)
     for name, method in methods.items():
         monkeypatch.setattr(RayNodes, name, lambda _, *given, do=method, **options: do(*given, **options))
+    call = RayNodes.call
+    answers = {
+        "list_applications": lambda: {"applications": [], "declared": []},
+        "list_hosted_work": lambda: {"work": [each for each in played.work if each["node"] in played.running]},
+    }
+    monkeypatch.setattr(
+        RayNodes,
+        "call",
+        lambda self, node, function, *rest: answers.get(function.__name__, lambda: call(self, node, function, *rest))(),
+    )
     monkeypatch.setattr(SupervisorProcess, "begin", lambda _: played.supervisor.append("begun"))
     monkeypatch.setattr(SupervisorProcess, "await_running", lambda *_: played.supervisor.append("awaited"))
     return played

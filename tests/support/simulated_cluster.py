@@ -338,6 +338,9 @@ class _Node:
         self._state["work"][spec["name"]] = json.loads(spec["env"]["work"])
         return {"work": []}
 
+    def list_hosted_work(self, _):
+        return {"work": []}
+
     def list_applications(self, _):
         return {"applications": [], "declared": []}
 

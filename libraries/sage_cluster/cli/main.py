@@ -16,7 +16,6 @@ from sage_cluster.cli.access import dashboard
 from sage_cluster.cli.call import (
     WAIT_OPTION_KWARGS,
     CliInvocation,
-    confirm,
     no_check_option,
     query_cluster,
     run_operation,
@@ -30,6 +29,7 @@ from sage_cluster.cli.jobs import job
 from sage_cluster.cli.login import ssh
 from sage_cluster.cli.logs import logs
 from sage_cluster.cli.nodes import head, worker
+from sage_cluster.cli.questions import confirm_stop
 from sage_cluster.cli.setup_ssh import setup_ssh
 from sage_cluster.cli.status import status, wait
 from sage_cluster.cli.submit import submit
@@ -113,12 +113,14 @@ def start(call: CliInvocation, dry_run: bool) -> None:
 @with_operation_options
 def stop(call: CliInvocation, force: bool, yes: bool, dry_run: bool) -> None:
     """Stop all workers, then the head, and verify that no process is left."""
-    confirm("Stop the cluster, and end its jobs?", yes or dry_run)
+    confirm_stop(call, "Stop the cluster, and end its jobs?", yes or dry_run, "cluster")
     run_operation(call, lambda manager: manager.stop_cluster(force=force, wait=call.wait, dry_run=dry_run))
 
 
 @main.command()
-@click.option("--rolling", is_flag=True, help="Drain and restart the workers one at a time; jobs keep running.")
+@click.option(
+    "--rolling", is_flag=True, help="Drain and restart the workers one at a time, and wait for Serve's replicas."
+)
 @click.option("--auth", is_flag=True, help="Turn on token authentication (sets cluster.auth_token_path).")
 @no_check_option
 @yes_option
@@ -128,7 +130,7 @@ def restart(call: CliInvocation, rolling: bool, auth: bool, no_check: bool, yes:
     """Stop the cluster, then start it again."""
     if auth and (rolling or dry_run):
         raise click.UsageError("--auth restarts the head and changes the file: leave out --rolling and --dry-run.")
-    confirm("Restart the cluster, and end its jobs?", yes or rolling or dry_run)
+    confirm_stop(call, "Restart the cluster, and end its jobs?", yes or rolling or dry_run, "cluster")
     run_operation(
         call,
         lambda manager: manager.restart_cluster(
@@ -148,7 +150,9 @@ def reconcile(call: CliInvocation, from_file: bool, yes: bool, dry_run: bool) ->
     Starts the configured nodes that are not running, and drains workers that are not configured. Running nodes keep the
     settings they were started with; `restart --rolling` applies new settings to the workers.
     """
-    confirm("Take workers out of the cluster that the configuration does not name?", yes or dry_run)
+    confirm_stop(
+        call, "Take workers out of the cluster that the configuration does not name?", yes or dry_run, "unknown workers"
+    )
     run_operation(call, lambda manager: manager.reconcile_cluster(wait=call.wait, dry_run=dry_run, from_file=from_file))
 
 
@@ -169,7 +173,13 @@ def scale(call: CliInvocation, action: str, addresses: tuple[str, ...], yes: boo
       sage-cluster scale add node8 node9 node10
       sage-cluster scale remove node7:2222
     """
-    confirm(f"Take {', '.join(addresses)} out of the cluster?", yes or action == "add" or dry_run)
+    confirm_stop(
+        call,
+        f"Take {', '.join(addresses)} out of the cluster?",
+        yes or action == "add" or dry_run,
+        "addresses",
+        addresses,
+    )
     run_operation(
         call, lambda manager: manager.scale_cluster(action, ",".join(addresses), wait=call.wait, dry_run=dry_run)
     )

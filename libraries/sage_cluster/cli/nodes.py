@@ -8,7 +8,6 @@ from sage_cli import json_option
 from sage_cli.command import Group
 from sage_cluster.cli.call import (
     CliInvocation,
-    confirm,
     no_check_option,
     print_json_or_text,
     print_nodes_and_exit,
@@ -16,6 +15,7 @@ from sage_cluster.cli.call import (
     with_operation_options,
     yes_option,
 )
+from sage_cluster.cli.questions import confirm_stop
 
 
 @click.group(cls=Group)
@@ -39,7 +39,7 @@ def head_start(call: CliInvocation) -> None:
 @with_operation_options
 def head_stop(call: CliInvocation, force: bool, yes: bool) -> None:
     """Stop the head."""
-    confirm("Stop the head, and end the cluster's jobs?", yes)
+    confirm_stop(call, "Stop the head, and end the cluster's jobs?", yes, "head")
     run_operation(call, lambda manager: manager.head.stop(force=force, wait=call.wait))
 
 
@@ -49,7 +49,7 @@ def head_stop(call: CliInvocation, force: bool, yes: bool) -> None:
 @with_operation_options
 def head_restart(call: CliInvocation, no_check: bool, yes: bool) -> None:
     """Restart the head; the workers have to join the new session."""
-    confirm("Restart the head, and end the cluster's jobs?", yes)
+    confirm_stop(call, "Restart the head, and end the cluster's jobs?", yes, "head")
     run_operation(call, lambda manager: manager.head.restart(wait=call.wait, check=not no_check))
 
 
@@ -64,7 +64,7 @@ def head_move(call: CliInvocation, address: str, no_check: bool, yes: bool) -> N
     The workers rejoin and the declared work is restored. The old head is stopped now or, if it is unreachable, by the
     supervisor when it comes back.
     """
-    confirm(f"Move the head to {address}, and end the cluster's jobs?", yes)
+    confirm_stop(call, f"Move the head to {address}, and end the cluster's jobs?", yes, "head")
     run_operation(call, lambda manager: manager.move_head(address, wait=call.wait, check=not no_check))
 
 
@@ -106,23 +106,30 @@ def worker_start(call: CliInvocation, names: tuple[str, ...]) -> None:
 @worker.command("stop")
 @click.argument("names", nargs=-1)
 @click.option("--force", "-f", is_flag=True, help="Kill the processes immediately (SIGKILL).")
+@click.option("--drain", is_flag=True, help="Let running work finish first, for up to cluster.drain_timeout.")
 @yes_option
 @with_operation_options
-def worker_stop(call: CliInvocation, names: tuple[str, ...], force: bool, yes: bool) -> None:
-    """Stop all workers, or those named."""
-    confirm(f"Stop {', '.join(names) or 'all workers'}, and end what runs there?", yes)
-    run_operation(call, lambda manager: manager.workers.stop_workers(force, names=names or None, wait=call.wait))
+def worker_stop(call: CliInvocation, names: tuple[str, ...], force: bool, drain: bool, yes: bool) -> None:
+    """Stop all workers, or those named. They keep their settings, and stay down until `worker start`."""
+    if force and drain:
+        raise click.UsageError("--force ends the work that --drain would wait for: leave out one of them.")
+    confirm_stop(call, f"Stop {', '.join(names) or 'all workers'}, and end what runs there?", yes, "workers", names)
+    run_operation(
+        call, lambda manager: manager.workers.stop_workers(force, names=names or None, wait=call.wait, drain=drain)
+    )
 
 
 @worker.command("restart")
 @click.argument("names", nargs=-1)
-@click.option("--rolling", is_flag=True, help="Drain and restart one worker at a time; jobs keep running.")
+@click.option("--rolling", is_flag=True, help="Drain and restart one worker at a time, and wait for Serve's replicas.")
 @no_check_option
 @yes_option
 @with_operation_options
 def worker_restart(call: CliInvocation, names: tuple[str, ...], rolling: bool, no_check: bool, yes: bool) -> None:
     """Restart all workers, or those named."""
-    confirm(f"Restart {', '.join(names) or 'all workers'}, and end what runs there?", yes or rolling)
+    confirm_stop(
+        call, f"Restart {', '.join(names) or 'all workers'}, and end what runs there?", yes or rolling, "workers", names
+    )
     run_operation(
         call,
         lambda manager: manager.workers.restart_workers(

@@ -64,7 +64,7 @@ def extract_shared_settings(config: Config, serve_config: Any) -> dict[SettingKe
     shared_settings.update(
         {
             (WORKER_ENTRY_SECTION, name): _select_shared_settings(worker_entry)
-            for name, worker_entry in _dump_workers_by_name(config).items()
+            for name, worker_entry in dump_workers_by_name(config).items()
         }
     )
     for name, job in config.work.jobs.items():
@@ -107,7 +107,7 @@ def apply_overrides(
     A worker's SSH login (host, port and user) may come from the cluster and be absent from ``config``. If
     ``mark_logins_from_cluster`` is true, the entry of each such worker gets ``is_learned: True``.
     """
-    config_data, worker_entries = _dump_explicit_settings(config), _dump_workers_by_name(config)
+    config_data, worker_entries = _dump_explicit_settings(config), dump_workers_by_name(config)
     logins_in_local_file = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}
     for key, value in cluster_overrides.items():
         if key == AUTH_TOKEN_KEY:
@@ -154,7 +154,7 @@ def format_setting_key(key: SettingKey) -> str:
     return ".".join(key)
 
 
-def _dump_workers_by_name(config: Config) -> dict[str, dict[str, Any]]:
+def dump_workers_by_name(config: Config) -> dict[str, dict[str, Any]]:
     group_settings_by_worker = {
         worker.place: {"group": name, **({"user": group.user} if group.user else {})}
         for name, group in config.worker_groups.items()

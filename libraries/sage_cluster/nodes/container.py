@@ -31,7 +31,9 @@ SCRIPT = "".join(
     for name in ("container_files.sh", "container.sh")
 )
 START_FUNCTIONS = frozenset({"start", "start_head", "held_start"})
-FUNCTIONS_WITHOUT_RAY = frozenset({"probe", "probe_repeatedly", "stop", "plan_stop", "read_log", "read_job_output"})
+FUNCTIONS_WITHOUT_RAY = frozenset(
+    {"probe", "probe_repeatedly", "stop", "plan_stop", "read_log", "read_job_output", "list_hosted_work"}
+)
 """The functions that must work although the image or the GPU driver is broken, if need be on the host."""
 HOST_MODULES = (".record", ".inventory", ".supervisor_home", ".authorized_keys")
 """The modules that need no Ray. The host's Python, if there is one, runs them faster and without the engine."""

@@ -94,7 +94,7 @@ class Housekeeper:
                     restart_part(self.record, role, raylet)
 
     def check_jobs_api(self) -> None:
-        """Ask the head's jobs API. It hangs from a request without an answer in ``answer_timeout`` to the next answer."""
+        """Ask the head's jobs API. It hangs from a request that outlasts ``answer_timeout`` to the next answer."""
         spec, raylet = self._get_watched()
         dashboard = next((process for process in self._part_processes if process.role == "dashboard"), None)
         if raylet and dashboard:

@@ -770,6 +770,24 @@ class DrainResponse(TypedDict):
     accepted: bool
 
 
+class HostedWork(TypedDict):
+    """A job's driver, a Serve replica or an actor, and the name of its node.
+
+    ``kind`` is "job", "replica", "actor" for one without restarts, "restartable", or "ray" for a library's own.
+    """
+
+    kind: str
+    name: str
+    node: str
+
+
+class HostedWorkList(TypedDict):
+    """The work on the live nodes. ``problem`` says why it is unknown."""
+
+    work: FailFastList[HostedWork]
+    problem: NotRequired[str]
+
+
 class RayletExitResponse(TypedDict):
     """The result of waiting for a raylet to exit. ``ended`` is false if the wait timed out."""
 

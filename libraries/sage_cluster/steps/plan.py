@@ -12,6 +12,7 @@ from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes, se
 from sage_cluster.on_node.protocol import StartPlan
 from sage_cluster.parallel import run_on_nodes
 from sage_cluster.provisioning.prepare import Preparation, StartKind
+from sage_cluster.steps.losses import add_losses_to_plan, describe_dropped_settings
 from sage_cluster.steps.rolling_restart import make_skipped_result
 from sage_cluster.steps.worker_steps import WorkerSteps
 
@@ -63,10 +64,8 @@ class DryRunPlanner:
     def plan_reconcile(self) -> tuple[NodeResult, ...]:
         """Return the steps needed to start all configured nodes and to drain any nodes that are not configured."""
         unknown_nodes = self._worker_steps.find_unknown_nodes()
-        return (
-            *self.plan_start(),
-            *(NodeResult(node.name, True, "checked", details={"steps": ["drain it"]}) for node in unknown_nodes),
-        )
+        drains = [NodeResult(node.name, True, "checked", details={"steps": ["drain it"]}) for node in unknown_nodes]
+        return (*self.plan_start(), *add_losses_to_plan(self._context, drains))
 
     def plan_worker_start(self, workers: Sequence[RayNode], *, restart: bool = False) -> tuple[NodeResult, ...]:
         """Return the steps needed to start or restart the workers while the head keeps running."""
@@ -117,9 +116,11 @@ class DryRunPlanner:
             steps = ["drain it"] if head_address else []
             if status.state is not NodeState.UNREACHABLE:
                 steps += _describe_stop_steps(self._nodes.plan_stop(node)["ends"])
-            return {"steps": [*steps, *(["take it out of the configuration"] if node.name in configured_names else [])]}
+            steps += ["take it out of the configuration"] if node.name in configured_names else []
+            warnings = describe_dropped_settings(self._context.config, node.name)
+            return {"steps": steps, "warnings": warnings} if warnings else {"steps": steps}
 
-        return self._plan_on_nodes(workers, plan_node_removal)
+        return tuple(add_losses_to_plan(self._context, self._plan_on_nodes(workers, plan_node_removal)))
 
     def _get_preparation(self) -> Preparation:
         self._preparation = self._preparation or Preparation(self._context, dry_run=True)

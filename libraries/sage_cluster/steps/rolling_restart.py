@@ -16,6 +16,7 @@ from sage_cluster.on_node.protocol import RayNodeInfo
 from sage_cluster.parallel import run_on_nodes
 from sage_cluster.provisioning.prepare import StartKind
 from sage_cluster.steps.application_watch import WorkNotBackError
+from sage_cluster.steps.losses import find_losses
 from sage_cluster.steps.roll_guard import RollGuard
 from sage_cluster.steps.roll_reversal import RollReversal
 from sage_cluster.steps.worker_steps import WorkerSteps
@@ -64,6 +65,8 @@ class RollingRestart:
         results: dict[str, NodeResult] = {}
         reversal, reason, advice = RollReversal(self._context), "", ""
         try:
+            for name, loss in find_losses(self._context, [node.name for node in selected], is_rolling=True).items():
+                self._context.report(name, f"warning: {loss}")
             self._guard.begin([node.name for node in workers], check=check)
             self._restart_in_turn(selected, alive_names, set(required_worker_names) - skipped_names, results)
             others = self._guard.finish()

@@ -32,6 +32,7 @@ from sage_cluster.on_node.ray_arguments import get_first_worker_port
 from sage_cluster.parallel import run_on_nodes, start_with_retry
 from sage_cluster.provisioning.prepare import Preparation, StartKind
 from sage_cluster.steps.held_starts import PreparedWorkerStarts
+from sage_cluster.steps.losses import describe_drain, query_hosted_work
 from sage_cluster.waiting import wait_until
 
 
@@ -261,21 +262,17 @@ class WorkerSteps:
     def drain_and_stop(self, node: RayNode, head_address: str, node_id: str) -> Mapping[str, object]:
         """Drain a running worker, wait for its tasks to finish, and stop it. Raises NodeError or SshError.
 
-        The returned dict includes a warning if the worker was still in use after ``cluster.drain_timeout``.
+        The returned dict includes a warning if work ends with the worker.
         """
         config = self._context.config.load()
         timeout = config.cluster.drain_timeout
+        work = query_hosted_work(self._context)["work"]
         self._nodes.drain(get_head_node(config), address=head_address, node_id=node_id, timeout=timeout)
         is_drained = self._nodes.wait_for_raylet_exit(node, timeout)
+        warnings = describe_drain(self._context, node.name, work, is_drained=is_drained)
         self._context.report(node.name, "stopping")
         details = {"drained": is_drained, **self._nodes.stop(node, grace_seconds=config.cluster.stop_timeout)}
-        if is_drained:
-            return details
-        warning = (
-            f"still in use after {timeout:g} s, so its remaining tasks, actors and objects were lost; "
-            "raise cluster.drain_timeout if tasks need longer"
-        )
-        return {**details, "warnings": [warning]}
+        return {**details, "warnings": warnings} if warnings else details
 
     def find_unknown_nodes(self) -> tuple[UnknownNode, ...]:
         """Return the nodes that are ALIVE in Ray but not in the configuration.
@@ -293,6 +290,7 @@ class WorkerSteps:
         config = self._context.config.load()
         head, timeout = get_head_node(config), config.cluster.drain_timeout
         head_address = self.probe_running_head()[1]["address"]
+        work = query_hosted_work(self._context)["work"]
         self._nodes.drain(head, address=head_address, node_id=node.node_id, timeout=timeout)
 
         def has_left_cluster() -> bool:
@@ -305,7 +303,8 @@ class WorkerSteps:
                 where=node.name,
                 fix="stop its jobs, stop Ray on that machine, or add it to the configuration",
             )
-        return {"drained": True}
+        warnings = describe_drain(self._context, node.name, work, is_drained=True)
+        return {"drained": True, "warnings": warnings} if warnings else {"drained": True}
 
 
 def get_raylet_endpoint(node: RayNode, raylet: RayletIdentity) -> RayletEndpoint:

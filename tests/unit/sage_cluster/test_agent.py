@@ -28,6 +28,7 @@ from sage_cluster.on_node.deploy.deploy import deploy, rollback
 from sage_cluster.on_node.deploy.export import export
 from sage_cluster.on_node.deploy.inventory import inventory
 from sage_cluster.on_node.deploy.pins import link_pinned_release
+from sage_cluster.on_node.hosted_work import list_hosted_work
 from sage_cluster.on_node.main import handle_json_request, handle_request
 from sage_cluster.on_node.serve_applications import list_applications, pin_applications
 from sage_cluster.on_node.shell_environ import export_environ
@@ -61,6 +62,7 @@ COMMANDS = [
     inventory,
     link_pinned_release,
     list_applications,
+    list_hosted_work,
     pin_applications,
 ]
 
