@@ -1,4 +1,4 @@
-"""Compares starts and repairs with those of another checkout, on nodes that already have a deployed project."""
+"""Compares starts, repairs and rolls with those of another checkout, on nodes that have a deployed project."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ ROOT = Path(__file__).parents[1]
 
 
 def compare_with_checkout(lab_name: str, checkout: Path, repeat: int) -> dict[str, Any]:
-    """Time `sage-cluster start`, and a killed raylet until it is ALIVE, with both checkouts. Raises BenchmarkError."""
+    """Time a start, a killed raylet until it is ALIVE, and a roll, with both checkouts. Raises BenchmarkError."""
     roots = {"this": ROOT, "other": checkout.absolute()}
-    samples: dict[str, list[Sample]] = {"start": [], "repair": []}
+    samples: dict[str, list[Sample]] = {"start": [], "repair": [], "roll": []}
     with (
         temporary_lab(lab_name, WORKER_COUNT) as lab,
         closing(ClusterManager(ConfigManager(lab.config_path))) as manager,
@@ -53,6 +53,9 @@ def compare_with_checkout(lab_name: str, checkout: Path, repeat: int) -> dict[st
                     wait_for_idle_cpu(lab_name)
                     repair = partial(run_until_node_rejoins, lab, manager, kill, ids)
                     samples["repair"].append(measure_call(variant, index, repair, lab_name))
+                    wait_for_idle_cpu(lab_name)
+                    roll = partial(run, variant, "restart", "--rolling")
+                    samples["roll"].append(measure_call(variant, index, roll, lab_name, include_children=True))
                 finally:
                     run(variant, "stop", "--yes")
                 log(f"round {index + 1}, {variant}: {[round(each[-1].seconds, 2) for each in samples.values()]} s")

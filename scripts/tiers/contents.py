@@ -17,7 +17,7 @@ RAY_RELEASES = (
 )
 """The newest patch of each minor release that pyproject.toml allows."""
 DEFECT_SHARDS = 60
-SLICED_TAGS = ("applications", "training", "work", "failover", "upgrade", "track-record")
+SLICED_TAGS = ("applications", "training", "work", "failover", "changes", "upgrade", "track-record")
 """The tags of the long suites, which run only in their slices."""
 MAIN_SUITE_TAGS = ("lifecycle", "failure", "scaling")
 WITH_TOKEN = "RAY_ENVIRONMENT:RAY_AUTH_MODE=token"  # noqa: S105 - Ray's switch, not a token
@@ -91,6 +91,7 @@ def _make_slices() -> dict[str, tuple[Stage, ...]]:
         "supervisor": (
             integration("supervisor", "sage_cluster/test_supervisor*.py", "*/test_keep_workers.py"),
             suite("failover"),
+            suite("changes"),
         ),
         "batch": (Suites("batch", path="robot/applications.robot", include=("batch",)),),
         "managers": (integration("managers", "sage_cluster/test_*.py"),),
