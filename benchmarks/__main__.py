@@ -110,7 +110,9 @@ def simultaneous_starts_command(lab: str, workers: int, repeat: int) -> None:
 @main.command("repair")
 @lab_option
 @repeat_option
-@click.option("--against", type=click.Path(path_type=Path, exists=True), help="Compare with this checkout, also starts and rolls.")
+@click.option(
+    "--against", type=click.Path(path_type=Path, exists=True), help="Compare with this checkout, also starts and rolls."
+)
 def repair_command(lab: str, repeat: int, against: Path | None) -> None:
     """Compare the supervisor's repair of a killed raylet with a plain `ray start`."""
     _print_json(compare_with_checkout(lab, against, repeat) if against else measure_repair(lab, repeat))

@@ -11,6 +11,7 @@ from packaging.requirements import Requirement
 from packaging.specifiers import SpecifierSet
 
 from sage_cluster.deployment import uv_project
+from sage_cluster.deployment.git_logins import list_private_requirements
 from sage_cluster.deployment.indexes import add_known_login
 from sage_cluster.deployment.lockfile import Lock, mark_own_sources, select_packages
 from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
@@ -64,13 +65,17 @@ def _make_lock(requirements: Requirements, resolver: Resolver, replaceable: Repl
         raise DeploymentError(f"the requirements use the variable {unset[1]}, which is not set", fix="export it")
     platform, lock = resolver.platform, Lock()
     known_urls = [*resolver.settings.values.values(), *requirements.specifiers, *requirements.sources]
-    known_urls += requirements.constraints
+    known_urls += [*requirements.constraints, *resolver.private_requirements]
     known_urls += [value for name, value in os.environ.items() if name.startswith("UV_")]
     for project in sorted(requirements.projects, key=lambda project: not project.lockfile):
         with explain_malformed_file(project.lockfile or project.file):
             known_urls += [*project.index_urls, *project.list_dependencies(), repr(project.own_sources)]
             platform.check_requires_python(read_toml(project.file, "project").get("requires-python", ""), project.file)
-            packages = _lock_project(project, requirements, replace(resolver, locked=lock))
+            private = list_private_requirements(project.list_dependencies(), project.own_sources)
+            private += resolver.private_requirements
+            packages = _lock_project(
+                project, requirements, replace(resolver, locked=lock, private_requirements=private)
+            )
         for name, package in packages.items():
             other = lock.setdefault(name, package)
             if other.version != package.version or (other.url != package.url and package.has_own_source):

@@ -53,6 +53,7 @@ class Resolver:
     ``uv_directory`` is a uv project whose configuration applies. ``locked`` has packages that are already chosen.
     ``index_by_package`` restricts each of its packages to one index, and ``has_index_sources`` says that the uv
     project does so. ``preferred`` has the versions of installed packages that may be replaced if necessary.
+    ``private_requirements`` have git logins that uv would find in a project's own files.
     """
 
     platform: NodePlatform
@@ -65,6 +66,7 @@ class Resolver:
     index_by_package: Mapping[str, str] = field(default_factory=dict)
     has_index_sources: bool = False
     preferred: Mapping[str, str] = field(default_factory=dict)
+    private_requirements: Sequence[str] = ()
 
     def resolve(self, requirements: Requirements) -> Lock:
         """Return the needed packages that are neither installed nor locked, by name. Raises DeploymentError."""
@@ -146,8 +148,19 @@ class Resolver:
         argv += [] if "--universal" in self.arguments else self.platform.build_uv_options()
         environ = self.settings.build_uv_environ()
         environ |= build_git_environ(
-            [*pins, *requirements.constraints, *requirements.sources, *requirements.specifiers]
+            [
+                *pins,
+                *requirements.constraints,
+                *requirements.sources,
+                *requirements.specifiers,
+                *self.private_requirements,
+            ]
         )
+        if self.private_requirements:
+            argv += [
+                "--overrides",
+                write_lines(directory / "overrides.txt", remove_git_logins(self.private_requirements)),
+            ]
         if self.index_by_package and not settings.has_wheels_dir:
             project = self._format_project(remove_git_logins(requirements.specifiers))
             argv.append(write_lines(directory / "pyproject.toml", project))

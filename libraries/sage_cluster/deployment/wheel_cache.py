@@ -17,7 +17,7 @@ from functools import cached_property, partial
 from pathlib import Path
 
 from sage_cluster.deployment import builder
-from sage_cluster.deployment.git_logins import build_git_environ, remove_git_logins
+from sage_cluster.deployment.git_logins import build_git_environ, list_private_requirements, remove_git_logins
 from sage_cluster.deployment.indexes import IndexSettings
 from sage_cluster.deployment.lockfile import LockedPackage
 from sage_cluster.deployment.locking import lock_requirements
@@ -108,7 +108,8 @@ class WheelCache:
             task = f"resolve what {wheel.path.name} needs" if wheel else f"resolve {wanted or 'the requirements'}"
             everything = replace(requirements, specifiers=(*requirements.specifiers, *own))
             warnings: list[str] = []
-            resolver = Resolver(platform, self.index_settings, task)
+            private = list_private_requirements(wheel.requires if wheel else (), {})
+            resolver = Resolver(platform, self.index_settings, task, private_requirements=private)
             lock = lock_requirements(everything, resolver, replaceable, warnings.append)
             lock.pop(project_name, None)
             paths = [package.local_path for package in lock.values() if package.has_own_source and package.local_path]

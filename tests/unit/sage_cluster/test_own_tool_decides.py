@@ -24,6 +24,7 @@ from sage_cluster.errors import DeploymentError
 from tests.support.indexes import THIS_MACHINE, Indexes, commit_all, list_sent, make_source_project
 from tests.support.programs import make_program
 from tests.support.projects import lay_out
+from tests.support.wheels import make_wheel
 
 
 @pytest.fixture
@@ -402,7 +403,8 @@ def test_pips_no_index_brings_no_stranger_for_a_package_with_its_own_index(tmp_p
 
 
 @pytest.mark.slow
-def test_a_password_in_a_git_url_reaches_no_command_line(tmp_path, indexes, protected_url, monkeypatch):
+@pytest.mark.parametrize("place", ["requirements", "wheel", "dependencies", "sources"])
+def test_a_password_in_a_git_url_reaches_no_command_line(tmp_path, indexes, protected_url, monkeypatch, place):
     commit_all(fork := make_source_project(tmp_path / "private/fork"))
     subprocess.run(["git", "update-server-info"], cwd=fork, check=True)
     (tmp_path / "bin").mkdir()
@@ -410,7 +412,16 @@ def test_a_password_in_a_git_url_reaches_no_command_line(tmp_path, indexes, prot
     monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
     monkeypatch.setenv("GIT_TRACE", str(trace := tmp_path / "trace"))
     url = protected_url.replace("://", "://me:p%40ss@")
-    assert list_sent(indexes.package(requirements=[f"fork @ git+{url}/fork/.git@1.0"])) == ["fork-1.0"]
+    line = f"fork @ git+{url}/fork/.git@1.0"
+    projects = {
+        "requirements": lambda: None,
+        "wheel": lambda: make_wheel(tmp_path / "dist", name="app", requires=(line,)),
+        "dependencies": lambda: make_source_project(tmp_path / "app", [line], '[tool.uv]\nprerelease = "disallow"'),
+        "sources": lambda: make_source_project(
+            tmp_path / "app", ["fork"], f'[tool.uv.sources]\nfork = {{git = "{url}/fork/.git", tag = "1.0"}}'
+        ),
+    }
+    assert "fork-1.0" in list_sent(indexes.package(projects[place](), [line] * (place == "requirements")))
     assert "remote-http" in trace.read_text()
     assert [line for line in trace.read_text().splitlines() if "p%40ss" in line or "p@ss" in line] == []
 
