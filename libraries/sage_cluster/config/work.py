@@ -98,10 +98,7 @@ class WorkConfig(Section, FormerWorkConfigNames):
     ] = {}  # noqa: RUF012 - pydantic copies it
     """Long-running jobs by name: `{ingest: python -m ingest}`. A job that has succeeded is not run again."""
     timeout: values.Seconds = 300.0
-    """Seconds that `start` and `reconcile` wait for the work to run, and a rolling restart for the next replica.
-
-    A job retry waits this long for workers.
-    """
+    """Seconds that `start` and `reconcile` wait for the work to run, a roll for a replica, and a retry for workers."""
 
     @property
     def has_apps_or_jobs(self) -> bool:

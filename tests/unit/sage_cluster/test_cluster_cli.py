@@ -273,8 +273,8 @@ def test_a_table_is_whole_where_no_terminal_is(tmp_path: Path) -> None:
 def test_the_journal_is_shown(unreachable: Path) -> None:
     call("--config", unreachable, "stop")
     shown = call("--config", unreachable, "journal").output.splitlines()
-    assert [line.split()[2] for line in shown] == ["begin", "result", "end"]
-    assert "stop cluster  FAILED" in shown[1]
+    assert [line.split()[2] for line in shown] == ["begin", "warning", "warning", "result", "end"]
+    assert "stop cluster  FAILED" in shown[-2]
     assert len(call("--config", unreachable, "journal", "--last", "1").output.splitlines()) == 1
 
 
