@@ -45,14 +45,14 @@
   caught_by: scaling / Worker Is Not Added If It Cannot Join
 - name: a worker whose removal failed is given up
   file: worker_manager.py
-  find: "                elif node.name in previously_supervised_names:"
-  put: "                elif not previously_supervised_names:"
+  find: "if failed_names := previously_supervised_names & {"
+  put: "if failed_names := set() & {"
   harm: The worker runs on, and is not repaired any more.
   caught_by: scaling / Powered-Off Worker Can Be Removed Once Ray Marks It Dead
   subtle: true
 - name: a stopped worker stays wanted
   file: worker_manager.py
-  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        return self._worker_steps.stop(nodes, force)"
+  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        warn_of_losses(self._context, [node.name for node in nodes])\n        return self._worker_steps.stop(nodes, force)"
   put: "        return self._worker_steps.stop(nodes, force)"
   harm: The supervisor starts what a person has just stopped.
   caught_by: recovery / A Worker That An Operator Stopped Is Not Restarted
@@ -123,7 +123,7 @@
   subtle: true
 - name: a worker that was out of reach when it was stopped is started again
   file: worker_manager.py
-  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        return self._worker_steps.stop(nodes, force)"
+  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        warn_of_losses(self._context, [node.name for node in nodes])\n        return self._worker_steps.stop(nodes, force)"
   put: "        results = self._worker_steps.stop(nodes, force)\n        self._membership.mark_unwanted(result.name for result in results if result.success)\n        return results"
   harm: A machine that an operator took out of service runs Ray again as soon as its cable is back.
   caught_by: scaling / Unreachable Worker Does Not Block Others From Joining
@@ -151,8 +151,8 @@
   subtle: true
 - name: a worker whose removal failed is watched from then on
   file: worker_manager.py
-  find: "                elif node.name in previously_supervised_names:"
-  put: "                else:"
+  find: "if failed_names := previously_supervised_names & {"
+  put: "if failed_names := {"
   harm: The supervisor starts a worker that an operator had stopped, and failed to remove.
   caught_by: scaling / Removing An Unknown Worker Is Refused
   subtle: true

@@ -90,8 +90,8 @@
   subtle: true
 - name: worker stop --force asks politely first
   file: cli/nodes.py
-  find: "manager.workers.stop_workers(force, names=names or None, wait=call.wait)"
-  put: "manager.workers.stop_workers(names=names or None, wait=call.wait)"
+  find: "manager.workers.stop_workers(force, names=names or None,"
+  put: "manager.workers.stop_workers(names=names or None,"
   harm: A worker whose processes hang takes 20 seconds, though force was asked for.
   caught_by: command-line / Worker Restart Is Refused While The Head Is Stopped
   subtle: true

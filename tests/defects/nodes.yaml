@@ -148,8 +148,8 @@
   subtle: true
 - name: drained work has half a minute, whatever is configured
   file: steps/worker_steps.py
-  find: "        timeout = config.cluster.drain_timeout\n        self._nodes.drain(get_head_node(config)"
-  put: "        timeout = 30.0\n        self._nodes.drain(get_head_node(config)"
+  find: "        timeout = config.cluster.drain_timeout\n        work = "
+  put: "        timeout = 30.0\n        work = "
   harm: Work that was given an hour to end is killed, and an idle daemon on a worker holds up every removal.
   caught_by: scaling / Busy Worker Is Removed After The Drain Timeout
   subtle: true
@@ -189,8 +189,8 @@
   subtle: true
 - name: a rolling restart blames the wrong worker
   file: steps/rolling_restart.py
-  find: "make_skipped_result(node.name, f\"{failed_node_name} is away\")"
-  put: "make_skipped_result(node.name, f\"{node.name} is away\")"
+  find: "_RequiredWorkerDownError(f\"{node.name} is away\")"
+  put: "_RequiredWorkerDownError(f\"{workers[-1].name} is away\")"
   harm: The workers that were left alone are called away, and the one that failed is named nowhere.
   caught_by: recovery / An Operator's Command Interrupts An Automatic Repair
   subtle: true

@@ -287,6 +287,7 @@ def _read_ray_environ(temp_dir: str) -> dict[str, str]:
 
 
 def run_in_ray_python(spec: NodeSpec, timeout: float, program: str, *arguments: str) -> str:
+    """Run a program with the Python and settings of this node's Ray. Raises RayDoesNotAnswerError."""
     import subprocess
 
     from sage_cluster.on_node.environment import environment_of, run
