@@ -11,6 +11,7 @@ from typing import Any
 
 import psutil
 
+from sage_cli.waiting import Deadline, wait_while
 from sage_lab.ledger import Ledger
 from sage_lab.machine import detached
 from sage_lab.model import State
@@ -18,6 +19,7 @@ from sage_lab.providers.container import runc
 
 _REQUIRED_DEVICE_FILES = ("/dev/null", "/dev/random")
 """The device files that User Mode Linux needs and that runc would provide by default."""
+_PAUSE_TIMEOUT_SECONDS = 10.0
 _KERNEL_PROCESS_POSITION = 3
 """The 1-based position of the kernel in a container's process list.
 
@@ -58,6 +60,8 @@ class RootlessRuntime(runc.RuncRuntime):
 
     def pause(self, node: str) -> None:
         self._send_signal(node, signal.SIGSTOP)
+        # A process stops only when it is scheduled next.
+        wait_while(lambda: self.get_state_and_pid(node)[0] == "running", Deadline(_PAUSE_TIMEOUT_SECONDS))
 
     def resume(self, node: str) -> None:
         self._send_signal(node, signal.SIGCONT)
