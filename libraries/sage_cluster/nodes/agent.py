@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
+import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
@@ -506,7 +507,11 @@ class RayNodes:
         nonce = new_nonce()
         argv = build_command_line(node.spec["pythons"], node_function, {**spec, **(extra_spec or {})}, nonce)
         log.debug("%s: %s", node.name, node_function.__name__)
-        result = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)
+        try:
+            result = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)
+        except CommandTimeoutError as error:  # its quote of the command shows only the launcher
+            error.what = error.what.replace(f"'{shlex.join(argv)[:200]}'", f"the step '{node_function.__name__}'")
+            raise
         answer = find_answer(result.stdout, nonce)
         # The cluster record contains secrets, so it is not logged.
         loggable_answer = (

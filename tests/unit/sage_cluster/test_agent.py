@@ -15,7 +15,7 @@ from typing import Any, cast
 import pytest
 
 from sage_cluster.config.schema import Config, parse_workers
-from sage_cluster.errors import NodeError, RayStartError
+from sage_cluster.errors import CommandTimeoutError, NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes, StartRequest
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_node, get_worker_nodes
@@ -34,7 +34,7 @@ from sage_cluster.on_node.serve_applications import list_applications, pin_appli
 from sage_cluster.on_node.shell_environ import export_environ
 from sage_cluster.on_node.watch import watch
 from sage_cluster.on_node.work_packages import store_package_chunk
-from sage_cluster.ssh.connection import CommandResult, Target
+from sage_cluster.ssh.connection import CommandResult, SshConnection, Target
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.state.auth_token import read_token
 from tests.support.sessions import OTHER_SESSION, SESSION, make_session
@@ -445,3 +445,11 @@ def test_a_followed_log_is_filtered_by_whole_lines(tmp_path: Path) -> None:
     seen: list[str] = []
     nodes_over(Pool()).follow_log(node_at(tmp_path), "raylet.out", seen.append, 5, 9, "ERROR")
     assert seen == ["ERROR one\n", "ERROR three\n", "ERROR five"]
+
+
+def test_a_timeout_names_the_step_instead_of_its_launcher():
+    def time_out(target, argv, *, timeout, **_):
+        raise SshConnection._make_timeout_error(SimpleNamespace(target=target), argv, timeout, "it was killed")
+
+    with pytest.raises(CommandTimeoutError, match="the step 'kill_raylet' did not end within .* s; it was killed"):
+        RayNodes(SimpleNamespace(run=time_out), None).kill_raylet(NODE)
