@@ -61,15 +61,15 @@ class RollGuard:
             if check:
                 raise
             self._is_blind = True
-            self._warn("work", f"the applications are neither waited for nor moved to a release: {error.what}")
+            self._warn(f"the applications are neither waited for nor moved to a release: {error.what}")
             return
         known = set(self._watch.replicas)
         if starting := {app["name"] for app in answer["applications"] if app["state"] in STARTING_STATES} - known:
             answer["applications"] = ApplicationWatch(self._context).wait(optional=starting) or answer["applications"]
         self._watch.remember(answer["applications"])
-        for name, warnings in self._find_warnings(answer, names):
+        for _, warnings in self._find_warnings(answer, names):
             for warning in warnings:
-                self._warn(f"application {name}", warning)
+                self._warn(warning)
         others = [each for each in answer["applications"] if each["name"] not in known]
         self._degraded = {each["name"] for each in others if is_answering(each) and not is_complete(each)}
         release = self._pinner.find_release_to_pin(names)
@@ -131,17 +131,18 @@ class RollGuard:
         for application in answer["applications"]:
             name, state, warnings = application["name"], application["state"], []
             if name not in protected and not is_answering(application):
-                warnings.append(f"it is {state} already, so the roll does not wait for it")
+                warnings.append(f"the application {name} is {state} already, so the roll does not wait for it")
             elif name not in protected and not is_complete(application):
-                warnings.append(f"it is {state} and short of replicas; the roll keeps only those that it has")
+                warnings.append(f"the application {name} is short of replicas; the roll keeps those that it has")
             if changes_release and name not in answer["declared"]:
                 warnings.append(
-                    "it is not declared in work.serve, so it keeps its classes, but its restarted replicas import "
-                    "modules of the new release; declare it, or deploy it again after 'sage-cluster restart'"
+                    f"the application {name} is not declared in work.serve, so it keeps its classes, but its restarted "
+                    "replicas import modules of the new release; declare it, or deploy it again after "
+                    "'sage-cluster restart'"
                 )
             yield name, warnings
 
-    def _warn(self, subject: str, warning: str) -> None:
+    def _warn(self, warning: str) -> None:
         """Show a warning now, before anything stops, and again with the result."""
-        self._context.report(subject, f"warning: {warning}")
-        self._context.operations.warn(subject, f"{subject}: {warning}")
+        self._context.report("cluster", f"warning: {warning}")
+        self._context.operations.warn("work", warning)

@@ -161,12 +161,12 @@ def test_a_restart_of_workers_mixes_no_releases(shop, rolling, names, answer):
 def test_an_undeclared_application_is_named_first_and_waited_for(tmp_path, monkeypatch):
     shop = start(tmp_path, monkeypatch, is_declared=False)
     assert shop.deploy("broken").success
-    assert "it is not declared" in shop.alice.restart_cluster(rolling=True, dry_run=True).warnings[0]
+    assert "shop is not declared" in shop.alice.restart_cluster(rolling=True, dry_run=True).warnings[0]
     phases = []
     result = ClusterManager(shop.alice.config, report=lambda _, phase: phases.append(phase)).restart_cluster(
         rolling=True
     )
-    assert "it is not declared" in " ".join(phases[: phases.index("draining")])
+    assert "shop is not declared" in " ".join(phases[: phases.index("draining")])
     assert "FileNotFoundError: model.bin" in result.message
     assert (shop.fewest, shop.watch(), shop.fewest) == (1, {OLD}, 2)
 
@@ -177,7 +177,7 @@ def test_an_application_that_was_down_is_named_and_does_not_block(shop):
     assert shop.watch() == set()
     result = roll(shop)
     assert result.success
-    assert "application shop: it is UNHEALTHY already" in result.warnings[0]
+    assert "the application shop is UNHEALTHY already" in result.warnings[0]
 
 
 def test_nothing_stops_while_serve_does_not_answer(shop):
