@@ -41,9 +41,8 @@ An Interrupted Roll Leaves One Release Serving
 A Repaired Head Restores The Rolled Release
     Given Change The Deployed Release    good-4
     And Run The Operation    restart --rolling    0
-    When Kill Cluster Processes On    head
-    Then The Head Should Be Repaired
-    And The Service Should Run    good-4
+    When Fault Should Be Repaired    gcs killed    the head    0 s    noticed=5 s    repaired=90 s
+    Then The Service Should Run    good-4
 
 
 *** Keywords ***
