@@ -61,7 +61,9 @@ Declare The Model
     [Documentation]    The head has no CPU, and so no replica.
     Configure    head.num_cpus    0
     Configure    cluster.drain_timeout    5
-    Configure    deploy.requirements    ["ray[serve]"]
+    # Before Ray 2.56.1, Serve fails with protobuf 7.
+    Configure    deploy.requirements    ["ray[serve]", "protobuf<7"]
+    Configure    deploy.replaceable    [protobuf]
     Configure    work.timeout    90
     Configure    work.serve    {applications: [{name: model, import_path: "model:app"}]}
 

@@ -451,5 +451,5 @@ def test_a_timeout_names_the_step_instead_of_its_launcher():
     def time_out(target, argv, *, timeout, **_):
         raise SshConnection._make_timeout_error(SimpleNamespace(target=target), argv, timeout, "it was killed")
 
-    with pytest.raises(CommandTimeoutError, match="the step 'kill_raylet' did not end within .* s; it was killed"):
+    with pytest.raises(CommandTimeoutError, match=r"the step 'kill_raylet' did not end within .* s; it was killed"):
         RayNodes(SimpleNamespace(run=time_out), None).kill_raylet(NODE)
