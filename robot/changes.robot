@@ -13,7 +13,7 @@ Test Tags         changes    orchestration    destructive
 
 
 *** Variables ***
-&{LOADING}    good=pass    slow=time.sleep(15)    broken=raise FileNotFoundError("model.bin")
+&{LOADING}    good=pass    slow=time.sleep(15)    crashing=raise FileNotFoundError("model.bin")
 
 
 *** Test Cases ***
@@ -24,7 +24,7 @@ Operations Keep The Service And A Job Going
     good    restart --rolling    0    good
     slow    restart --rolling    0    slow
     a rollback    restart --rolling    0    good
-    broken    restart --rolling    1    good    FileNotFoundError: model.bin
+    crashing    restart --rolling    1    good    FileNotFoundError: model.bin
     a rollback    worker stop --drain worker-1    0    good
     nothing    reconcile    0    good
     nothing    scale remove worker-2    0    good
@@ -34,8 +34,8 @@ An Interrupted Roll Leaves One Release Serving
     [Template]    Interrupted Roll Should Leave One Release
     # DEPLOY    KILL    WHEN IT PRINTS    EXIT STATUS OF ITS REPEAT    THEN SERVES
     good-2    the controller    worker-1: starting    0    good-2
-    broken-2    the controller    waiting for application    1    good-2
-    broken-3    the head    waiting for application    1    good-2
+    crashing-2    the controller    waiting for application    1    good-2
+    crashing-3    the head    waiting for application    1    good-2
     good-3    the head    worker-1: starting    0    good-3
 
 A Repaired Head Restores The Rolled Release

@@ -39,7 +39,8 @@ def list_private_requirements(lines: Iterable[str], sources: Mapping[str, Any]) 
                 reference = next((f"@{source[key]}" for key in ("rev", "tag", "branch") if key in source), "")
                 directory = f"#subdirectory={source['subdirectory']}" if "subdirectory" in source else ""
                 marker = f" ; {source['marker']}" if "marker" in source else ""
-                private.append(f"{name}[{extras_by_name.get(name, '')}] @ {url}{reference}{directory}{marker}")
+                extras = extras_by_name.get(canonicalize_name(name), "")
+                private.append(f"{name}[{extras}] @ {url}{reference}{directory}{marker}")
     return private
 
 
