@@ -38,7 +38,7 @@ from SageLibrary.steps.health import (
     await_node_state,
 )
 from SageLibrary.steps.operations import ensure_cluster_running
-from SageLibrary.steps.processes import assert_no_cluster_processes
+from SageLibrary.steps.processes import assert_processes_ended
 from SageLibrary.steps.task_check import assert_nodes_run_a_task
 from SageLibrary.tags import CHECK_TAG, make_fault_tags
 from SageLibrary.waiting import format_for_message, scale_seconds, wait_until
@@ -315,14 +315,15 @@ class FaultKeywords(Component):
     def kill_cluster_processes_on(self, *nodes: NodeName) -> None:
         """Kills all processes of the cluster's user on these nodes with SIGKILL, leaving their files behind.
 
-        Fails if a process of the cluster is still there after five seconds.
+        Fails if one of them is still there after five seconds. A supervisor may start new ones at once.
 
         | Kill Cluster Processes On | worker-1 | worker-2 |
         """
+        victims = {node: cluster_processes(self.context.lab, node) for node in nodes}
         for node in nodes:
             self.run_on(node, ["sh", "-c", KILL_USER_PROCESSES_SCRIPT], "sage", KILL_SCRIPT_TIMEOUT_SECONDS)
         for node in nodes:  # a killed process takes a moment to exit
-            assert_no_cluster_processes(self.context.lab, node)
+            assert_processes_ended(self.context.lab, node, victims[node])
 
     def _check_task(self, nodes: set[str]) -> None:
         if scale_seconds(1) >= MIN_SLOWDOWN_FOR_ONE_TASK_CHECK:

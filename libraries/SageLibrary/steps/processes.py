@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from datetime import timedelta
 
 from sage_lab import Lab
@@ -17,3 +18,13 @@ def assert_no_cluster_processes(lab: Lab, node: str) -> None:
     The check is retried for a few seconds, because killed processes take a moment to exit.
     """
     wait_for_value(f"Ray's processes on {node}", lambda: cluster_processes(lab, node), [], PROCESS_EXIT_TIMEOUT)
+
+
+def assert_processes_ended(lab: Lab, node: str, processes: Collection[object]) -> None:
+    """Check that these entries of `cluster_processes` exit within a few seconds. Newer processes do not count."""
+    wait_for_value(
+        f"the killed processes on {node}",
+        lambda: [process for process in cluster_processes(lab, node) if process in processes],
+        [],
+        PROCESS_EXIT_TIMEOUT,
+    )
