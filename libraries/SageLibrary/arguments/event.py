@@ -10,6 +10,8 @@ from SageLibrary.arguments.vocabulary import format_suggestion
 WORK_NODE = "work"
 JOB_EVENTS = ("job failed", "job given up")
 JOURNAL_EVENTS = (
+    "application recovered",
+    "application unhealthy",
     "away",
     "back",
     "begin",
