@@ -359,12 +359,16 @@ class ServeQuerySpec(NodeSpec):
 
 
 class ServeDeployment(TypedDict):
-    """One deployment of a Serve application. ``replicas`` has the ids of those that take requests."""
+    """One deployment of a Serve application. ``replicas`` has the ids of those that take requests.
+
+    ``is_failing`` is true when no replica of a new version has started, and Serve has few retries left.
+    """
 
     name: str
     target: int
     replicas: FailFastList[str]
     message: str
+    is_failing: bool
 
 
 class ServeApplication(TypedDict):

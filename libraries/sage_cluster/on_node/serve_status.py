@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import ServeApplication, ServeDeployment
 
 PINNED_RELEASE_PATTERN = re.compile(rf"[^:]*/{DEPLOY_DIR_NAME}/{PINS_DIR_NAME}/([^/:]+)/site(?::|$)")
+FEW_RETRIES_PATTERN = re.compile(r"A replica failed to start with exception\. Retrying [0-3] more time")
+"""Matches a deployment's message shortly before Serve gives up on a version. Serve has no field for this."""
 
 
 def summarise_application(
@@ -60,4 +62,5 @@ def _summarise_deployment(
             and (alive_node_ids is None or replica["node_id"] in alive_node_ids)
         ],
         "message": shorten_ray_message(details.get("message")),
+        "is_failing": bool(FEW_RETRIES_PATTERN.match(details.get("message") or "")),
     }

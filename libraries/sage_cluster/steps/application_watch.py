@@ -42,6 +42,8 @@ class ApplicationWatch:
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self.replicas: ReplicaCounts = {}
+        self.may_give_up_early = True
+        """False while Serve's messages may still be those of a version that has been withdrawn."""
 
     def query(self) -> ServeApplicationList:
         """Return all applications. Raises NodeError too if Serve does not answer."""
@@ -103,7 +105,9 @@ class ApplicationWatch:
         for application in applications:
             name, state, message = f"application {application['name']}", application["state"], application["message"]
             is_updating = application["name"] in updating
-            if is_updating and state == "DEPLOY_FAILED":
+            # Once Ray 2.55 has given up, it refuses requests although old replicas run. So do not wait for that.
+            is_failing = any(each["is_failing"] and each["replicas"] for each in application["deployments"])
+            if is_updating and (state == "DEPLOY_FAILED" or (is_failing and self.may_give_up_early)):
                 raise _make_error(name, "Serve could not start its new version", message)
             if state == "DELETING":
                 continue

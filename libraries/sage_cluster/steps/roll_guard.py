@@ -55,6 +55,7 @@ class RollGuard:
         unfinished = self._pinner.releases.record.roll
         if unfinished and check:  # the applications may be short of replicas because of that attempt
             self._watch.replicas = dict(unfinished.replicas)
+            self._watch.may_give_up_early = False
         try:
             answer = self._watch.query()
         except NodeError as error:
@@ -106,6 +107,7 @@ class RollGuard:
         """Return the declared applications to their former release, and wait for that. Raises WorkNotBackError."""
         if self._moved:
             self._pinner.save(self._former_pin)
+            self._watch.may_give_up_early = False
             self._context.report("work", "moving back")
             moved = self._pinner.apply(self._former_pin)
             self._watch.wait(updating=self._watch.replicas.keys() & moved, optional=self._degraded)

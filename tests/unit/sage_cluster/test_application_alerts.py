@@ -83,3 +83,12 @@ def test_a_jobs_api_hangs_only_without_an_answer_and_until_the_next(tmp_path):
     with serving(lambda _: (404, b"")) as restarted:
         spec["dashboard_port"] = restarted.port
         assert not check()
+
+
+@pytest.mark.parametrize(
+    ("retrying", "is_failing"), [(" 5 more time(s)", False), (" 3 more time(s)", True), ("", False)]
+)
+def test_a_new_version_is_failing_shortly_before_serve_gives_up(retrying, is_failing):
+    message = f"A replica failed to start with exception. Retrying{retrying}. Error:\n{'traceback ' * 200}"
+    details = {"deployments": {"Model": {"target_num_replicas": 2, "replicas": [], "message": message}}}
+    assert summarise_application("shop", details)["deployments"][0]["is_failing"] is is_failing
