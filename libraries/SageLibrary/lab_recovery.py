@@ -6,7 +6,6 @@ import fcntl
 import shutil
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import BinaryIO
 
 from robot.api import logger
 
@@ -14,6 +13,7 @@ from sage_cluster import ClusterManager, ConfigManager, SageError
 from sage_lab import Lab, LabError
 from sage_lab.expiry import cancel_expiry
 from sage_lab.faults import heal_all
+from sage_lab.machine.lock import try_lock
 
 BACKUP_FILE_NAME = "before-run.yaml"
 LEFT_CONFIG_FILE_NAME = "earlier-run.yaml"
@@ -40,7 +40,7 @@ class ConfigBackup:
     def restore(self) -> None:
         """Undo this run's changes. The last of several runs on a lab restores the lab's own configuration."""
         with self._file:
-            if _try_lock(self._file) and self._path.exists():
+            if try_lock(self._file) and self._path.exists():
                 self._path.replace(self._config_path)
             else:
                 self._config_path.write_bytes(self._config_at_start)
@@ -59,7 +59,7 @@ def recover_lab(lab: Lab) -> None:
     if not backup_path.exists():
         return
     with backup_path.open("r+b") as backup:
-        if not _try_lock(backup):
+        if not try_lock(backup):
             return
         cancel_expiry(lab.directory)  # a pytest session may use a warm lab, and does not claim it
         left_path = shutil.copy(lab.config_path, lab.config_path.with_name(LEFT_CONFIG_FILE_NAME))
@@ -75,14 +75,6 @@ def recover_lab(lab: Lab) -> None:
             logger.warn(f"the earlier run's cluster could not be stopped with that run's configuration: {problem}")
             if problem := lab.inside(lambda: _stop_cluster(lab), resolve_names=True):
                 logger.warn(f"nor with the lab's own: {problem}")
-
-
-def _try_lock(file: BinaryIO) -> bool:
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def _repair_nodes(lab: Lab) -> None:

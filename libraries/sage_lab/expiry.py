@@ -17,6 +17,7 @@ from typing import BinaryIO
 from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabBusyError
 from sage_lab.machine import detached
+from sage_lab.machine.lock import try_lock
 from sage_lab.machine.namespaces import call_on_host
 from sage_lab.state import get_lab_directory, sweep
 
@@ -34,7 +35,7 @@ class LabClaim:
         """Raises LabBusyError if another process has claimed the lab."""
         self._directory = directory
         self._file = (directory / LAST_USE_FILE_NAME).open("ab")
-        if wait_while(lambda: not _try_lock(self._file), Deadline(CLAIM_TIMEOUT_SECONDS)):
+        if wait_while(lambda: not try_lock(self._file), Deadline(CLAIM_TIMEOUT_SECONDS)):
             self._file.close()
             raise LabBusyError(
                 f"another run is using the warm lab {directory.name}",
@@ -68,7 +69,7 @@ def is_expiring(directory: Path) -> bool:
 def cancel_expiry(directory: Path) -> None:
     """Let the lab stay until it is taken down. A claimed lab is left as it is."""
     with suppress(FileNotFoundError), (directory / LAST_USE_FILE_NAME).open("rb") as file:
-        if _try_lock(file):
+        if try_lock(file):
             (directory / LAST_USE_FILE_NAME).unlink()
 
 
@@ -76,7 +77,7 @@ def remove_when_unused(name: str, idle_seconds: float) -> None:
     """Wait until the lab has had no claim for ``idle_seconds``, and remove it. Raises LabError."""
     with (get_lab_directory(name) / LAST_USE_FILE_NAME).open("rb") as file:
         while _exists(file):
-            if not _try_lock(file):
+            if not try_lock(file):
                 os.utime(file.fileno())  # a run that is killed cannot record its end
             elif _exists(file) and time.time() - os.fstat(file.fileno()).st_mtime >= idle_seconds:
                 sweep(name)
@@ -90,14 +91,6 @@ def _exists(file: BinaryIO) -> bool:
         return os.path.samestat(Path(file.name).stat(), os.fstat(file.fileno()))
     except FileNotFoundError:
         return False
-
-
-def _try_lock(file: BinaryIO) -> bool:
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 if __name__ == "__main__":

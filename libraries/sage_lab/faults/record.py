@@ -7,12 +7,11 @@ are written before the fault is injected.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY, FORMAT_VERSION_KEY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_cli.waiting import Deadline, wait_while
@@ -20,6 +19,7 @@ from sage_lab.faults.catalogue import FaultKind
 from sage_lab.faults.errors import FaultError
 from sage_lab.faults.kinds import Plan
 from sage_lab.ledger import Ledger
+from sage_lab.machine.lock import try_lock
 from sage_lab.state import write_json_atomically
 
 LEDGER_KIND = "fault"
@@ -67,16 +67,8 @@ def take_turn(lab_directory: Path, fault_id: str, deadline: Deadline) -> Iterato
     with contextlib.ExitStack() as stack:
         with contextlib.suppress(FileNotFoundError):  # it is healed
             file = stack.enter_context(get_record_path(lab_directory, fault_id).open("rb"))
-            wait_while(lambda: not _try_lock(file), deadline)
+            wait_while(lambda: not try_lock(file), deadline)
         yield
-
-
-def _try_lock(file: BinaryIO) -> bool:
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def read_all(lab_directory: Path) -> list[FaultRecord]:

@@ -10,6 +10,7 @@ import fcntl
 import os
 from collections.abc import Iterator
 from pathlib import Path
+from typing import BinaryIO
 
 from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabBusyError
@@ -95,3 +96,12 @@ def _describe_lock_holder(path: Path) -> str:
     except FileNotFoundError:
         return "another process"
     return f"process {pid}" if pid else "another process"
+
+
+def try_lock(file: BinaryIO) -> bool:
+    """Lock an open file exclusively unless somebody else has locked it. Return whether that worked."""
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True

@@ -45,6 +45,6 @@ def test_a_claimed_lab_admits_no_second_run_and_keeps_its_expiry(directory):
 def test_the_timer_spares_a_new_lab_of_the_same_name(directory, monkeypatch):
     path = directory / expiry.LAST_USE_FILE_NAME
     path.touch()
-    monkeypatch.setattr(expiry, "_try_lock", lambda _: path.unlink() or path.touch() or True)
+    monkeypatch.setattr(expiry, "try_lock", lambda _: path.unlink() or path.touch() or True)
     expiry.remove_when_unused("one", 0)
     assert path.exists()
