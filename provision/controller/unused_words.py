@@ -1,1 +1,0 @@
-../../scripts/unused_words.py

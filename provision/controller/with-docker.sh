@@ -1,1 +1,0 @@
-../../scripts/with-docker.sh

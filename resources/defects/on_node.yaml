@@ -1,1 +1,0 @@
-../../tests/defects/on_node.yaml
