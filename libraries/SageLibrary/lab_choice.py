@@ -12,12 +12,12 @@ from robot.libraries.BuiltIn import BuiltIn
 from sage_cli.data import find_project_root, get_bundled_path
 from sage_lab import Lab, Topology, default_name
 from sage_lab.errors import LabError, LabExistsError, UnsupportedError
+from sage_lab.model import SPARE
 from sage_lab.provider_names import AUTO_VM_PROVIDER, UML_PROVIDER, VAGRANT_PROVIDER
 from sage_lab.providers.registry import DEFAULT_PROVIDER
 from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES
 from sage_lab.state import find_vagrant_project, get_lab_directory, is_lab_complete
 from sage_lab.vagrant_project import VagrantProject
-from SageLibrary.arguments.spare import SPARE
 from SageLibrary.lab_recovery import recover_lab
 
 PROJECT_TOPOLOGY_RELATIVE_PATH = "resources/topologies/default.yaml"

@@ -6,13 +6,13 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar
 
+from sage_cli.waiting import Deadline
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import DefectError, RayStartError, SageError
 from sage_cluster.model import NodeResult
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.nodes.status import UnknownNode
 from sage_cluster.ssh.pool import map_in_parallel
-from sage_cluster.waiting import Deadline
 
 ResultT = TypeVar("ResultT")
 

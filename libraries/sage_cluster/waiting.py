@@ -7,8 +7,6 @@ from collections.abc import Callable, Iterable
 
 from sage_cli.waiting import Deadline, Value, poll
 
-__all__ = ["POLL_SECONDS", "SIGNAL_POLL_SECONDS", "Deadline", "join_threads", "wait_until"]
-
 POLL_SECONDS = 0.05
 SIGNAL_POLL_SECONDS = 0.5
 

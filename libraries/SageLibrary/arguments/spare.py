@@ -14,8 +14,6 @@ from sage_lab import Lab
 from sage_lab.model import SPARE
 from SageLibrary.arguments.target import Target
 
-__all__ = ["SPARE", "need_nodes", "need_spare", "skip_without"]
-
 
 def need_spare(lab: Lab, given: Iterable[object]) -> None:
     """Skip the test if it uses the spare node, ``new-worker``, and the lab does not have one.

@@ -15,26 +15,12 @@ from sage_lab.providers import Machine
 from SageLibrary.arguments.node_name import is_valid_node_name, list_node_names
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 from SageLibrary.ray_processes import (
-    WORK,
     list_ray_worker_titles,
     list_replica_deployment_names,
     list_tasks_and_actors,
     read_node_labels,
     read_node_resources,
 )
-
-__all__ = [
-    "ACTOR",
-    "AND",
-    "DEPENDENCY_TARGET_PREFIX",
-    "EACH_COMPONENT",
-    "LABEL",
-    "REPLICA_OF",
-    "WORDS",
-    "WORK",
-    "NoSuchNodeError",
-    "Target",
-]
 
 AND = " + "
 ACTOR = "the node of actor"

@@ -10,6 +10,7 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cli.sizes import parse_size
+from sage_lab.model import SPARE
 from sage_lab.providers import Machine
 from SageLibrary.application.packages import install_requirements
 from SageLibrary.application.spec.sources import resolve_requirements, split_comma_separated
@@ -17,7 +18,6 @@ from SageLibrary.application.staging import list_cluster_nodes
 from SageLibrary.arguments.checks import with_argument_check
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.arguments.spare import SPARE
 from SageLibrary.arguments.target import Target
 from SageLibrary.dependencies.definition import Dependency, create_dependency
 from SageLibrary.keywords.component import Component

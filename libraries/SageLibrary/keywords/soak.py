@@ -12,10 +12,10 @@ from robot.api.deco import keyword
 
 from sage_lab import LabError
 from sage_lab.faults import FaultNotEffectiveError, kind_of
+from sage_lab.model import SPARE
 from sage_results.recording.verdict import InfraError
 from sage_results.report import trend
 from sage_results.report.log import Row, render_table
-from SageLibrary.arguments.spare import SPARE
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.faults import inject_on_nodes
 from SageLibrary.steps.health import require_supervisor_pid

@@ -11,8 +11,9 @@ from robot.api.deco import keyword
 
 from sage_cluster.deployment.own_package import build_sage_cluster_package
 from sage_lab import Capability
+from sage_lab.model import SPARE
 from sage_results.report.log import Row, render_table
-from SageLibrary.arguments.spare import SPARE, need_nodes
+from SageLibrary.arguments.spare import need_nodes
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import query_alive_nodes
 from SageLibrary.stress.callers import ConcurrentRound, run_concurrent_round

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from sage_cli.waiting import Deadline
 from sage_cluster.errors import NodeError
 from sage_cluster.on_node.log_files.log_limits import TRUNCATION_NOTICE
 from sage_cluster.on_node.ray_api.rest_api import shorten_ray_message
-from sage_cluster.waiting import Deadline
 
 if TYPE_CHECKING:
     from sage_cluster.cli.job_client import JobClient

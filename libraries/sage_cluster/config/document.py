@@ -10,13 +10,11 @@ from typing import Any
 from yaml.constructor import SafeConstructor
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from sage_cli.yaml_reader import DEFAULT_YAML_ERROR_ADVICE, MAX_YAML_BYTES, YamlReader, get_short_tag
+from sage_cli.yaml_reader import DEFAULT_YAML_ERROR_ADVICE, YamlReader, get_short_tag
 from sage_cluster.config.locations import suggest_project_file
 from sage_cluster.config.typed import YamlScalar, apply_schema_types
 from sage_cluster.errors import ConfigError, ConfigNotFoundError
 from sage_cluster.state.writing import make_file_error
-
-__all__ = ["MAX_YAML_BYTES", "Document", "KeyPath", "parse", "parse_value", "read_text"]
 
 KeyPath = tuple[str | int, ...]
 

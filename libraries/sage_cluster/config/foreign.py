@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from sage_cluster.config.document import MAX_YAML_BYTES, parse, read_text
+from sage_cli.yaml_reader import MAX_YAML_BYTES
+from sage_cluster.config.document import parse, read_text
 from sage_cluster.config.importers.ansible import import_ansible_inventory
 from sage_cluster.config.importers.ansible_ini import is_host_list, is_ini_inventory, parse_ini
 from sage_cluster.config.importers.ansible_inventory import is_inventory

@@ -12,13 +12,14 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Literal
 
+from sage_cli.waiting import Deadline
 from sage_cluster.config.schema import Config
 from sage_cluster.coordination.intent import VersionedEntry
 from sage_cluster.errors import SageError
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.on_node.cluster_record.intent import merge_entries, unpack_entries
 from sage_cluster.on_node.protocol import LeaseState, SharedStateRecord
-from sage_cluster.waiting import SIGNAL_POLL_SECONDS, Deadline
+from sage_cluster.waiting import SIGNAL_POLL_SECONDS
 
 WITNESS_WORKER_COUNT = 2
 GRACE_AFTER_MAJORITY_SECONDS = 0.3

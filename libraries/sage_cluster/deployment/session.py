@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from typing import Generic, Self, TypeVar
 
+from sage_cli.waiting import Deadline
 from sage_cluster.deployment.package import Package
 from sage_cluster.deployment.wheel import TRANSFER_CHUNK_BYTES, PackageFile
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
@@ -31,7 +32,6 @@ from sage_cluster.on_node.protocol import (
 )
 from sage_cluster.on_node.timeouts import get_timeout_factor
 from sage_cluster.ssh.pool import SshPool
-from sage_cluster.waiting import Deadline
 
 PYTHON_INFO_TIMEOUT_SECONDS = 60.0
 MAX_REPORTED_SENT_PATHS = 20

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Generic, TypeVar
 
+from sage_cli.waiting import Deadline
 from sage_cluster.errors import CommandTimeoutError
 from sage_cluster.nodes.answers import find_answer, new_nonce, parse_answer
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
@@ -15,7 +16,6 @@ from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node import private_input
 from sage_cluster.ssh.connection import FIRST_OUTPUT_TIMEOUT_SECONDS
 from sage_cluster.ssh.pool import SshPool
-from sage_cluster.waiting import Deadline
 
 ResponseT = TypeVar("ResponseT")
 

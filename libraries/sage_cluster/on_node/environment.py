@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.system import conda
-from sage_cluster.on_node.system.conda import CONDA_PREFIXES
 from sage_cluster.on_node.system.login_shell import (
     SHELL_STATE_VARIABLE,
     EnvironmentNotFoundError,
@@ -26,17 +25,6 @@ from sage_cluster.on_node.timeouts import get_timeout_factor
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
-
-__all__ = [
-    "CONDA_PREFIXES",
-    "EnvironmentNotFoundError",
-    "RayEnvironment",
-    "environment_of",
-    "find_environment",
-    "login_environ",
-    "python_of_script",
-    "run",
-]
 
 VARIABLE_REFERENCE_PATTERN = re.compile(r"\$\$|\$\{([A-Za-z_]\w*)\}|\$([A-Za-z_]\w*)")
 CONDA_ACTIVATION_SCRIPT = '. "$0" && conda activate "$1" && shift && exec "$@"'

@@ -21,13 +21,13 @@ from functools import partial
 
 import paramiko
 
+from sage_cli.waiting import Deadline
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, StaleConnectionError
 from sage_cluster.ssh.kept_commands import PersistentCommands
 from sage_cluster.ssh.target import Target
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down_socket
 from sage_cluster.ssh.watchdog import call_on_timeout
-from sage_cluster.waiting import Deadline
 
 COMMAND_TIMEOUT_GRACE_SECONDS = 5.0
 TRAILING_OUTPUT_WAIT_SECONDS = 1.0

@@ -20,6 +20,7 @@ from functools import partial
 
 import paramiko
 
+from sage_cli.waiting import Deadline
 from sage_cluster.config.schema import SshConfig
 from sage_cluster.config.workers import DEFAULT_SSH_PORT
 from sage_cluster.errors import (
@@ -38,7 +39,7 @@ from sage_cluster.ssh.target import Target, apply_target_overrides
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down_socket
 from sage_cluster.ssh.watchdog import call_on_timeout
-from sage_cluster.waiting import POLL_SECONDS, Deadline
+from sage_cluster.waiting import POLL_SECONDS
 
 KEEPALIVE_INTERVAL_SECONDS = 5
 IDLE_SOCKET_TIMEOUT_SECONDS = 1.0

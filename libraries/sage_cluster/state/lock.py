@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from sage_cli.waiting import Deadline
 from sage_cluster.errors import SageError
 from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import Operation
@@ -25,7 +26,7 @@ from sage_cluster.state.holder import (
     make_holder_from_pid,
     parse_holder,
 )
-from sage_cluster.waiting import POLL_SECONDS, Deadline
+from sage_cluster.waiting import POLL_SECONDS
 
 PRIVATE_FILE_MODE = 0o600
 MAX_LOCK_FILE_BYTES = 1 << 16

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from sage_cluster.config.schema import Config, parse_workers
-from sage_cluster.config.workers import Worker
+from sage_cluster.config.schema import Config
+from sage_cluster.config.workers import Worker, parse_workers
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.nodes.spec import RayNode, get_worker_node
 from sage_cluster.operation import Kind, Operation

@@ -5,13 +5,13 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Mapping
 
+from sage_cli.waiting import Deadline
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.declared_work.serve_applications import list_applications
 from sage_cluster.on_node.protocol import ServeApplication, ServeApplicationList, ServeQuerySpec
 from sage_cluster.provisioning.release_record import ReplicaCounts
-from sage_cluster.waiting import Deadline
 
 POLL_SECONDS = 0.5
 STARTING_STATES = ("NOT_STARTED", "DEPLOYING")

@@ -10,11 +10,11 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+from sage_cli.waiting import Deadline
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import SageError
 from sage_cluster.supervision.causes import UNKNOWN_CAUSE
 from sage_cluster.supervision.leadership import Leadership
-from sage_cluster.waiting import Deadline
 
 Event = Mapping[str, Any]
 ALERT_NAME_BY_EVENT = {

@@ -5,12 +5,12 @@ from __future__ import annotations
 import logging
 import time
 
+from sage_cli.waiting import Deadline
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.protocol import WorkStatusRow
 from sage_cluster.steps.application_watch import STARTING_STATES
-from sage_cluster.waiting import Deadline
 
 POLL_SECONDS = 10.0
 STEADY_SECONDS = 15.0

@@ -10,12 +10,12 @@ import threading
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
+from sage_cli.waiting import Deadline
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import SageError
 from sage_cluster.nodes.spec import RayNode, get_health_check_timeout
 from sage_cluster.on_node.watching.health_check import check_health
 from sage_cluster.ssh.pool import map_in_parallel
-from sage_cluster.waiting import Deadline
 
 log = logging.getLogger(__name__)
 

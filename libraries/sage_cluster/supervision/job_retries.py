@@ -5,11 +5,11 @@ from __future__ import annotations
 import logging
 from dataclasses import dataclass
 
+from sage_cli.waiting import Deadline
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.on_node.protocol import FailedJob
 from sage_cluster.supervision.health import compute_backoff_seconds
 from sage_cluster.supervision.repair import Repairer
-from sage_cluster.waiting import Deadline
 from sage_cluster.work_manager import WorkManager
 
 FAILED_JOB_POLL_SECONDS = 5.0

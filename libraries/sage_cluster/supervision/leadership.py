@@ -12,6 +12,7 @@ import threading
 from collections.abc import Mapping
 from contextlib import suppress
 
+from sage_cli.waiting import Deadline
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import REPAIRS_PAUSED_KEY
 from sage_cluster.coordination.lease import (
@@ -24,7 +25,6 @@ from sage_cluster.coordination.witnesses import find_latest_lease
 from sage_cluster.errors import SageError
 from sage_cluster.model import SupervisorView
 from sage_cluster.operation import Operation
-from sage_cluster.waiting import Deadline
 
 FAST_RENEWAL_INTERVAL_SECONDS = 1.0
 """The lease renewal interval while repairs are blocked by another operator or by unreachable nodes."""

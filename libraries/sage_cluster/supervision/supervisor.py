@@ -15,6 +15,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 
+from sage_cli.waiting import Deadline
 from sage_cluster.config.schema import Config, RecoveryConfig
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.membership import NodeStartRecord
@@ -40,7 +41,6 @@ from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.repair import Repairer, RepairOutcome
 from sage_cluster.supervision.team import SupervisorComponents
 from sage_cluster.supervision.watcher import NodeWatcher
-from sage_cluster.waiting import Deadline
 
 CYCLE_INTERVAL_SECONDS = 0.1
 CONFIG_POLL_SECONDS = 1.0

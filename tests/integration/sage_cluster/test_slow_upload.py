@@ -4,10 +4,10 @@ from contextlib import closing
 
 import pytest
 
+from sage_cli.waiting import Deadline
 from sage_cluster.errors import ConnectionLostError
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.ssh.pool import SshPool
-from sage_cluster.waiting import Deadline
 from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.lab

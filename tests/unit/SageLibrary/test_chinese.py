@@ -10,6 +10,7 @@ import pytest
 from robot.api import ExecutionResult
 from robot.api import TestSuite as Suite
 from robot.libdocpkg import LibraryDocumentation
+from SageLibrary.keyword_aliases import KEYWORD_ALIASES
 
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
@@ -19,7 +20,6 @@ from SageLibrary.arguments.target import WORDS as TARGETS
 from SageLibrary.arguments.vocabulary import format_enum_member
 from SageLibrary.chinese import Chinese
 from SageLibrary.chinese.words import load_resource_translations, load_translations, translate_message
-from SageLibrary.keyword_aliases import KEYWORD_ALIASES
 from SageLibrary.keywords.connection import SshProblem
 from tests.support.robot_runs import run_robot_forked
 

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from robot.api import ExecutionResult
 from robot.libdocpkg import LibraryDocumentation
-
 from SageLibrary.keyword_aliases import KEYWORD_ALIASES
+
 from tests.support.robot_runs import run_robot_forked
 
 LIBRARY: dict[str, Any] = json.loads(LibraryDocumentation("SageLibrary").to_json())

@@ -8,8 +8,9 @@ import pytest
 from robot.api import SkipExecution
 
 from sage_lab import Lab, Topology
+from sage_lab.model import SPARE
 from sage_lab.providers.registry import Choice
-from SageLibrary.arguments.spare import SPARE, need_nodes, need_spare
+from SageLibrary.arguments.spare import need_nodes, need_spare
 from SageLibrary.arguments.target import Target
 
 

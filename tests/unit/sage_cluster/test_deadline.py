@@ -6,7 +6,8 @@ import time
 
 import pytest
 
-from sage_cluster.waiting import Deadline, wait_until
+from sage_cli.waiting import Deadline
+from sage_cluster.waiting import wait_until
 
 
 def test_a_deadline_passes_once_and_for_good(monkeypatch: pytest.MonkeyPatch) -> None:

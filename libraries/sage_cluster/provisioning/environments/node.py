@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from importlib.resources import files
 from pathlib import Path
 
+from sage_cli.waiting import Deadline
 from sage_cluster.config.environment import ANY_ENVIRONMENT_PATTERN
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
@@ -18,7 +19,6 @@ from sage_cluster.nodes.program import ANSWER_PREFIX
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.provisioning.environments.lock import Platform
 from sage_cluster.ssh.text import escape_control_characters
-from sage_cluster.waiting import Deadline
 
 SCRIPT = files(__package__).joinpath("node.sh").read_bytes()
 UPLOAD_CHUNK_BYTES = 1 << 18

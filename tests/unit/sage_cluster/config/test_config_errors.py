@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from sage_cli.yaml_reader import MAX_YAML_BYTES
 from sage_cluster.config.check import ConfigWarning
-from sage_cluster.config.document import MAX_YAML_BYTES
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.errors import ConfigError, ConfigNotFoundError
 

@@ -6,7 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sage_cluster.config.schema import Config, Worker, parse_worker, parse_workers
+from sage_cluster.config.schema import Config
+from sage_cluster.config.workers import Worker, parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.errors import ConfigError
 from sage_cluster.nodes.spec import get_head_node, get_worker_node, get_worker_nodes

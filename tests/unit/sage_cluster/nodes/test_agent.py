@@ -14,7 +14,8 @@ from typing import Any, cast
 
 import pytest
 
-from sage_cluster.config.schema import Config, parse_workers
+from sage_cluster.config.schema import Config
+from sage_cluster.config.workers import parse_workers
 from sage_cluster.errors import CommandTimeoutError, NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes, StartRequest
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line

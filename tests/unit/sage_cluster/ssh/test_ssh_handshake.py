@@ -10,13 +10,13 @@ from pathlib import Path
 import paramiko
 import pytest
 
+from sage_cli.waiting import Deadline
 from sage_cluster.config.schema import Config, SshConfig
 from sage_cluster.errors import ConnectionLostError, UnknownHostError
 from sage_cluster.ssh import handshake
 from sage_cluster.ssh.client_config import SshRoute
 from sage_cluster.ssh.connection import Target
 from sage_cluster.ssh.handshake import open_connection
-from sage_cluster.waiting import Deadline
 
 
 @pytest.mark.slow

@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from sage_cli.waiting import Deadline
 from sage_cluster import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.membership import Membership
@@ -30,7 +31,6 @@ from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.supervision.repair import RepairOutcome
 from sage_cluster.supervision.supervisor import Supervisor
 from sage_cluster.supervision.watcher import EventCallback, NodeWatcher
-from sage_cluster.waiting import Deadline
 from tests.support.waiting import wait_for
 
 CONFIG = """\
