@@ -135,6 +135,6 @@ docs:           ## Regenerate the reference pages, and build the manual as a sit
 constraints:    ## Regenerate constraints.txt with the newest versions that pyproject.toml allows
 	@scripts/constraints.sh
 
-release:        ## Record COMMIT as a release that later code must stay compatible with (root)
+release:        ## Record the files that COMMIT stores, which later releases must open (root)
 	@provision/controller/install.sh dev
 	@.venv/bin/python -m tests.releases.add $(COMMIT)

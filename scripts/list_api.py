@@ -1,7 +1,7 @@
 """Print the public Python API as a page in Markdown, from its signatures and docstrings.
 
-Signatures are read from the source code, because at run time the functions also accept deprecated arguments, which the
-page must not show. usage: python scripts/list_api.py >docs/python-api.md
+Signatures are read from the source code, which has the annotations as written, and the docstrings of fields.
+usage: python scripts/list_api.py >docs/python-api.md
 """
 
 from __future__ import annotations
@@ -12,15 +12,12 @@ import inspect
 import re
 import sys
 import textwrap
-import tomllib
 from collections.abc import Iterator
 from enum import Enum
 from functools import cache
 from itertools import pairwise
-from pathlib import Path
 
-NAMES_BY_PACKAGE = tomllib.loads(Path(__file__).with_name("public_names.toml").read_text(encoding="utf-8"))["api"]
-PUBLIC_PACKAGES = tuple(NAMES_BY_PACKAGE)
+PUBLIC_PACKAGES = ("sage_cluster", "sage_lab", "sage_lab.faults")
 PAGE_INTRODUCTION = """\
 # Python API
 
@@ -75,10 +72,10 @@ def _find_public_attributes(constructor: ast.FunctionDef) -> list[str]:
 def _format_members(cls: type) -> Iterator[tuple[str, str]]:
     """Yield the name and the Markdown list item of each field and method of a class.
 
-    Inherited members come last. Members of deprecated base classes are skipped.
+    Inherited members come last.
     """
     for base in cls.__mro__:
-        if not base.__module__.startswith("sage_") or base.__module__.endswith(".compat"):
+        if not base.__module__.startswith("sage_"):
             continue
         for node, following_statement in pairwise([*_parse_definitions(base.__module__)[base.__name__].body, None]):
             if isinstance(node, ast.AnnAssign):
@@ -127,7 +124,7 @@ def render_page() -> str:
     parts = [PAGE_INTRODUCTION]
     for package in map(importlib.import_module, PUBLIC_PACKAGES):
         parts += [f"## {package.__name__}", _to_markdown(package.__doc__)]
-        for name in sorted(NAMES_BY_PACKAGE[package.__name__], key=lambda name: (name.endswith("Error"), name)):
+        for name in sorted(package.__all__, key=lambda name: (name.endswith("Error"), name)):
             parts += _format_api_entry(name, getattr(package, name))
     return "\n\n".join(filter(None, parts)) + "\n"
 

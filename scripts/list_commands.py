@@ -1,6 +1,6 @@
 """Print the reference of all commands as a page in Markdown, from their help.
 
-Hidden commands and options, such as former names, are left out.
+Hidden commands and options, such as SAGE's names, are left out.
 usage: python scripts/list_commands.py >docs/commands.md
 """
 

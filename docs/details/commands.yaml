@@ -458,7 +458,7 @@ sage-lab: |
   | `SAGE_LAB_HOME` | `/var/lib/sage-lab`; without root `~/.local/state/sage-lab` | the state of all labs |
   | `SAGE_LAB_PROVIDER` | see [Providers](labs.md#providers) | the provider |
   | `SAGE_LAB_INVENTORY` | | the inventory, for `static` |
-  | `SAGE_LAB_TOPOLOGY` | | the topology of labs that suites, pytest, `make` and `vagrant up` create; `sage-lab up` takes `--topology` instead |
+  | `SAGE_LAB_TOPOLOGY` | | the topology of labs that suites, pytest, `make` and `vagrant up` create; `sage-lab up` takes `--topology` instead. Without it, existing VMs keep their topology |
   | `SAGE_LAB_RAY` | the controller's | the Ray release on container nodes |
   | `SAGE_LAB_SHARED_DIRECTORY` | | a [directory shared by all nodes](keywords.md#a-shared-directory) |
   | `SAGE_MANAGERS` | `sage_cluster` | the [managers under test](sage.md#test-other-managers) |
@@ -487,7 +487,6 @@ sage-lab: |
 
   | variable | default | meaning |
   |---|---|---|
-  | `SAGE_TOPOLOGY` | | the former name of `SAGE_LAB_TOPOLOGY`, which it overrides. Without either, existing machines keep their topology. Sizes are rounded down to MiB |
   | `SAGE_ACCELERATION` | detected | `kvm`, with which `vagrant up` and `sage-lab doctor` fail unless KVM works, or `qemu`; suites [refuse any other lab](#which-lab-a-run-uses) |
   | `SAGE_BOX` | the project's | another Debian 12 box; it needs Ray in `/opt/sage`, or `SAGE_WHEELS` |
   | `SAGE_NETWORKS` | two free ones in 198.18.0.0/15 | the prefixes of the control and cluster networks: `198.18.2 198.18.3` |

@@ -213,7 +213,7 @@ An image: |
   Each node tags the images of its last three upgrades as `localhost/sage-cluster-...`, so they stay if you rebuild or remove their names.
   `image prune --all` still deletes an image that no container uses.
 
-  Until the restart, repairs and new workers get the pinned image. All operators of such a cluster need release 0.4.0 or later.
+  Until the restart, repairs and new workers get the pinned image.
 
   ### Limits of images
 

@@ -44,9 +44,9 @@ check_snapshot() {
 job() {
     export SAGE_ACCELERATION=kvm SAGE_BOX_DIRECTORY="$HOME/.cache/sage-lab/box" PATH="$PWD/.venv/bin:$PATH"
     export VAGRANT_DOTFILE_PATH="$HOME/.cache/sage-lab/vagrant" SAGE_CONSOLE="$PWD/results/kvm/console"
-    export SAGE_TOPOLOGY="$PWD/results/kvm/topology.yaml"
+    export SAGE_LAB_TOPOLOGY="$PWD/results/kvm/topology.yaml"
     mkdir -p results/kvm
-    echo "workers: 1" >"$SAGE_TOPOLOGY"
+    echo "workers: 1" >"$SAGE_LAB_TOPOLOGY"
     step provision/controller/install.sh vm
     step vagrant destroy -f
     step sage-lab doctor --workers 1

@@ -183,7 +183,7 @@ class SimulatedCluster:
         self._connect(spec["name"])
         self.command_lines.append({**spec, "env": {}})
         home = self.directory / "homes" / host / spec["sage_home"].lstrip("~/")
-        return json.loads(json.dumps({**spec, "former_temp_dir": "", "sage_home": str(home)}))
+        return json.loads(json.dumps({**spec, "sage_home": str(home)}))
 
     def _call(self, node, command, spec, *_, **__):
         spec = self._deliver(node.target.host, spec)

@@ -28,7 +28,7 @@ class Witnesses:
         monkeypatch.setattr(RayNodes, "sync_shared_state", sync_shared_state)
 
     def spec(self, node):
-        return {**node.spec, "temp_dir": f"/tmp/{self._cluster}/{node.name}", "former_temp_dir": ""}
+        return {**node.spec, "temp_dir": f"/tmp/{self._cluster}/{node.name}"}
 
     def sync_shared_state(self, node, entries, lease, _timeout, tag="", definition=""):
         if node.name in self.away:

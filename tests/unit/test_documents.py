@@ -61,7 +61,7 @@ def test_the_picture_of_the_packages_is_current() -> None:
 def test_the_python_api_is_current() -> None:
     page = (ROOT / "docs" / "python-api.md").read_text(encoding="utf-8")
     assert page == add_details("python-api.md", _script("list_api").render_page()), "run 'make docs'"
-    assert "`stop_cluster(*, force" in page, "deprecated positional arguments must stay hidden"
+    assert "`stop_cluster(*, force" in page
 
 
 def test_the_command_reference_is_current() -> None:
@@ -69,7 +69,7 @@ def test_the_command_reference_is_current() -> None:
     assert page == add_details("commands.md", _script("list_commands").render_page()), "run 'make docs'"
     assert "\n### sage-cluster config set\n" in page
     assert "\n### sage-lab watch\n" in page, "commands from entry points must be listed"
-    assert "sage-cluster config show" not in page, "former names must stay hidden"
+    assert "sage-cluster config show" not in page, "SAGE's names must stay hidden"
 
 
 def test_the_journal_events_and_state_files_are_current() -> None:

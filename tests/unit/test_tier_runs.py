@@ -172,11 +172,13 @@ def test_a_newer_ray_is_reported_on_request_and_fails_nothing(program, finding):
 
 
 @pytest.mark.slow
-def test_the_shards_of_release_0_3_still_give_one_verdict():
-    assert [run("nightly", str(shard)).exit_code for shard in range(1, 22)] == [0] * 20 + [2]
+def test_parts_that_ran_apart_give_one_verdict():
+    for name in (*tiers.list_nightly_parts(0), *tiers.SLICES):
+        assert run("nightly", name).exit_code == 0
+    assert run("nightly", "1").exit_code == 2
     assert run("nightly", "merge").exit_code == 0
     assert run("nightly", "merge", COMMIT="two").exit_code == 1
-    run("nightly", "2", STATUS="2")
+    run("nightly", "suites", STATUS="2")
     merged = run("nightly", "merge")
     assert (merged.exit_code, "SHARD=suites" in merged.output) == (1, True)
 

@@ -24,12 +24,12 @@ from sage_cluster.cli.call import (
 )
 from sage_cluster.cli.config import config as config_group
 from sage_cluster.cli.deploy import deploy
-from sage_cluster.cli.former_names import register_legacy_aliases
 from sage_cluster.cli.jobs import job
 from sage_cluster.cli.login import ssh
 from sage_cluster.cli.logs import logs
 from sage_cluster.cli.nodes import head, worker
 from sage_cluster.cli.questions import confirm_stop
+from sage_cluster.cli.sage_names import register_sage_names
 from sage_cluster.cli.setup_ssh import setup_ssh
 from sage_cluster.cli.status import status, wait
 from sage_cluster.cli.submit import submit
@@ -238,4 +238,4 @@ for command in (
     *(ssh, status, submit, supervise, supervisor, wait, worker),
 ):
     main.add_command(command)
-register_legacy_aliases(main)
+register_sage_names(main)

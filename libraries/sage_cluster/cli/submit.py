@@ -44,32 +44,7 @@ UNSUPPORTED_OPTION_KWARGS: dict[str, Any] = {
 }
 
 
-class SubmitCommand(click.Command):
-    """A click command that separates the options of `submit` from the job's command line.
-
-    In `submit python job.py --epochs 3`, the unknown option ``--epochs`` is passed to the job, even without a ``--``
-    separator. An unknown option before `python` would be an error.
-    """
-
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        job_command = self.make_parser(ctx).parse_args(list(args))[0].get("arguments")
-        command_index = len(args) - len(job_command) if isinstance(job_command, tuple) else len(args)
-        submit_args, job_args, remaining_args = args[:command_index], [], iter(args[command_index:])
-        if "--" in submit_args:
-            return super().parse_args(ctx, args)
-        for argument in remaining_args:  # for compatibility, these options may also follow the command
-            if argument == "--":
-                job_args += list(remaining_args)
-            elif argument in {"--working-dir", "--runtime-env"}:
-                submit_args += [argument, next(remaining_args, "")]
-            elif argument.partition("=")[0] in {"--working-dir", "--runtime-env", "--no-wait", "--no-upload", "--help"}:
-                submit_args.append(argument)
-            else:
-                job_args.append(argument)
-        return super().parse_args(ctx, [*submit_args, "--", *job_args] if job_args else submit_args)
-
-
-@click.command(cls=SubmitCommand, context_settings={"allow_interspersed_args": False})
+@click.command(context_settings={"allow_interspersed_args": False})
 @click.option(
     "--working-dir",
     metavar="DIRECTORY",

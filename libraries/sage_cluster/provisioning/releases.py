@@ -1,7 +1,7 @@
 """Reads and writes the record of releases, and keeps it in step with what the nodes show.
 
-The record is stored beside the definition, under keys that earlier releases carry but ignore. A node's `current` link
-names its deployed release, as earlier controllers expect. The record lists the nodes whose link was last seen right.
+The record is stored beside the definition. A node's `current` link names its deployed release.
+The record lists the nodes whose link was last seen right.
 If one of those has moved, somebody deployed without the record, and that is adopted; any other node has missed a
 deployment. Witnesses report their releases with each lease request, so this check costs no request.
 """
@@ -30,7 +30,7 @@ from sage_cluster.provisioning.release_record import EMPTY_INVENTORY, Inventorie
 from sage_cluster.ssh.pool import map_in_parallel
 
 RELEASES_KEY_PREFIX = "releases in "
-"""Key prefix in the definition, followed by an environment. Earlier releases carry such a key without reading it."""
+"""Key prefix in the definition, followed by an environment."""
 _UPDATE_LOCK = threading.RLock()  # parallel repairs have a tracker each
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, ClassVar
 
 import click
@@ -21,7 +22,13 @@ class PluginCommandGroup(CommandLine):
     failures: ClassVar[tuple[type[Exception], ...]] = (LabError,)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return sorted({*super().list_commands(ctx), *_find_plugin_commands()})
+        """Return the commands' names. An entry point that cannot be loaded is left out, so that the help works."""
+        names = set(super().list_commands(ctx))
+        for name in _find_plugin_commands():
+            with suppress(click.ClickException):
+                self.get_command(ctx, name)
+                names.add(name)
+        return sorted(names)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return the named command, or None. Raises ClickException if it exists but cannot be loaded."""
@@ -30,7 +37,7 @@ class PluginCommandGroup(CommandLine):
             return builtin_command
         try:
             command: click.Command = plugin.load()
-        except ImportError as error:
+        except (ImportError, AttributeError) as error:
             raise click.ClickException(
                 f"{cmd_name}: {plugin.value} cannot be loaded: {error}; install sage-cluster-lab again"
             ) from error

@@ -76,7 +76,7 @@ class Keyword:
 
 
 def load_keywords() -> list[Keyword]:
-    """Return all keywords of SageLibrary and the resource files, except deprecated ones.
+    """Return all keywords of SageLibrary and the resource files.
 
     The keywords are sorted by group. The groups in `SELF_TEST_KEYWORD_GROUPS`, which only test `sage_cluster` itself,
     come last.
@@ -144,7 +144,7 @@ def write_html_reference(path: Path) -> None:
     group_by_keyword = map_keywords_to_groups()
     for keyword in library_doc.keywords:
         keyword.tags.add([group_by_keyword[keyword.name]])
-    keyword_docs = [keyword for keyword in library_doc.keywords if not keyword.deprecated]
+    keyword_docs = list(library_doc.keywords)
     for resource in list_resource_files():
         resource_keywords = _load_keyword_docs(resource)
         for keyword in resource_keywords:
@@ -159,8 +159,8 @@ def write_html_reference(path: Path) -> None:
 
 
 def _load_keyword_docs(library_or_resource: str | Path) -> list[Any]:
-    """Load the keywords of a library or resource file with libdoc, and return those that are not deprecated."""
-    return [keyword for keyword in LibraryDocumentation(str(library_or_resource)).keywords if not keyword.deprecated]
+    """Load the keywords of a library or resource file with libdoc."""
+    return list(LibraryDocumentation(str(library_or_resource)).keywords)
 
 
 def _make_keyword(libdoc_keyword: Any, group: str, chinese_names: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints

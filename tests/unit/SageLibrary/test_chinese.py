@@ -10,7 +10,6 @@ import pytest
 from robot.api import ExecutionResult
 from robot.api import TestSuite as Suite
 from robot.libdocpkg import LibraryDocumentation
-from SageLibrary.keyword_aliases import KEYWORD_ALIASES
 
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
@@ -35,7 +34,7 @@ def plain(members: Iterable[Enum]) -> set[str]:
 
 
 def test_every_keyword_and_argument_has_chinese_words() -> None:
-    assert {keyword.name for keyword in ENGLISH} - set(KEYWORD_ALIASES) == set(load_translations().keywords), ADD
+    assert {keyword.name for keyword in ENGLISH} == set(load_translations().keywords), ADD
     arguments = {argument.name for keyword in ENGLISH for argument in keyword.args} - {""}  # the marker "*" has none
     assert arguments == set(load_translations().arguments), ADD
     assert all(name and doc for name, doc in load_translations().keywords.values())
@@ -65,9 +64,7 @@ def test_no_two_keywords_have_one_name() -> None:
         load_resource_translations("cluster.resource").values()
     )
     assert len(names) == len(set(names))
-    assert len(Chinese().get_keyword_names()) == len(load_translations().keywords) + len(
-        load_translations().former_keywords
-    )
+    assert len(Chinese().get_keyword_names()) == len(load_translations().keywords)
 
 
 WRONG = {
@@ -177,6 +174,6 @@ def test_every_word_of_the_resource_has_its_chinese_one() -> None:
         for name in ("cluster.resource", "unrelated-processes.resource")
         for keyword in LibraryDocumentation(str(ROOT / "resources" / name)).keywords
     ]
-    assert sorted(load_resource_translations("cluster.resource")) == sorted(
-        keyword.name for keyword in keywords if not keyword.deprecated
-    ), f"add it to {RESOURCE}"
+    assert sorted(load_resource_translations("cluster.resource")) == sorted(keyword.name for keyword in keywords), (
+        f"add it to {RESOURCE}"
+    )

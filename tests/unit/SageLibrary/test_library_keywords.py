@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 from robot.api import ExecutionResult
 from robot.libdocpkg import LibraryDocumentation
-from SageLibrary.keyword_aliases import KEYWORD_ALIASES
 
 from tests.support.robot_runs import run_robot_forked
 
@@ -62,15 +61,6 @@ def test_no_two_words_are_one_and_the_library_says_what_it_is() -> None:
     assert len(names) == len(set(names)) > 30
     assert LIBRARY["scope"] == "GLOBAL"
     assert "touches no machine" in LIBRARY["doc"]
-
-
-def test_an_alias_is_deprecated_and_has_the_arguments_and_tags_of_its_keyword() -> None:
-    by_name = {keyword["name"]: keyword for keyword in KEYWORDS}
-    for former, current in KEYWORD_ALIASES.items():
-        alias, keyword = by_name[former], by_name[current]
-        assert alias["deprecated"]
-        assert (alias["args"], alias["tags"]) == (keyword["args"], keyword["tags"])
-        assert ("Should" in former) == ("Should" in current), "VerdictListener recognises checks by this word"
 
 
 FAILURES = {

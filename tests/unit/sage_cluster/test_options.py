@@ -29,7 +29,7 @@ def operations() -> list[tuple[str, inspect.Signature]]:
         for name, method in inspect.getmembers(manager, inspect.isfunction):
             if name.startswith("_"):
                 continue
-            signature = inspect.signature(inspect.unwrap(method), eval_str=True)  # without deprecated positions
+            signature = inspect.signature(method, eval_str=True)
             if signature.return_annotation is OperationResult:
                 found.append((f"{manager.__name__}.{name}", signature))
     return found

@@ -131,19 +131,15 @@ def test_machines_keep_their_settings_and_a_spare_that_exists_starts_with_them(u
     assert all(machine["autostart"] for machine in after["machines"])
 
 
-@pytest.mark.parametrize(("former_value", "workers"), [("", 10), ("resources/topologies/default.yaml", 2)])
-def test_vagrant_uses_the_topology_of_suites_unless_the_former_variable_is_set(
-    project, monkeypatch, former_value, workers
-):
+def test_vagrant_uses_the_topology_of_suites(project, monkeypatch):
     monkeypatch.setenv("SAGE_LAB_TOPOLOGY", str(PROJECT / "resources/topologies/ten-workers.yaml"))
-    monkeypatch.setenv("SAGE_TOPOLOGY", former_value and str(PROJECT / former_value))
     before_vagrant_up.prepare_host_for_vagrant(project)
-    assert project.read_settings()["topology"]["workers"] == workers
+    assert project.read_settings()["topology"]["workers"] == 10
 
 
 def test_a_topology_that_would_move_a_machine_is_refused(up, monkeypatch):
     create(up, "new-worker")
-    monkeypatch.setenv("SAGE_TOPOLOGY", str(PROJECT / "resources/topologies/ten-workers.yaml"))
+    monkeypatch.setenv("SAGE_LAB_TOPOLOGY", str(PROJECT / "resources/topologies/ten-workers.yaml"))
     with pytest.raises(LabError, match="vagrant destroy -f new-worker"):
         before_vagrant_up.prepare_host_for_vagrant(up)
 
@@ -156,7 +152,7 @@ def test_a_topology_that_would_move_a_machine_is_refused(up, monkeypatch):
         ("SAGE_NETWORKS", "10.0.0.0/24", "first three octets"),
         ("SAGE_WHEELS", "/nowhere", "no wheel of pip or ray"),
         ("SAGE_AUTHORIZED_KEY_FILE", "/nowhere.pub", "not a readable public key"),
-        ("SAGE_TOPOLOGY", "/nowhere.yaml", "cannot be read"),
+        ("SAGE_LAB_TOPOLOGY", "/nowhere.yaml", "cannot be read"),
         ("SAGE_LAB", "my_lab", "cannot be a lab's name"),
     ],
 )
@@ -310,7 +306,7 @@ def test_settings_of_a_newer_release_are_refused(up):
 @pytest.mark.parametrize("topology", ["", *sorted(path.name for path in PROJECT.glob("resources/topologies/*.yaml"))])
 def test_the_vagrantfile_is_valid_before_the_first_up_and_for_every_shipped_topology(project, monkeypatch, topology):
     if topology:
-        monkeypatch.setenv("SAGE_TOPOLOGY", str(PROJECT / "resources/topologies" / topology))
+        monkeypatch.setenv("SAGE_LAB_TOPOLOGY", str(PROJECT / "resources/topologies" / topology))
         before_vagrant_up.prepare_host_for_vagrant(project)
     # Without the provider's own checks, which would connect to this machine's libvirtd.
     command = ["vagrant", "validate", "--ignore-provider"]

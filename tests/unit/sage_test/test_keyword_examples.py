@@ -18,7 +18,6 @@ CHINESE = [
     Keyword(one.name, (), one.doc, source)
     for source in ("SageLibrary.chinese.Chinese", str(CHINESE_RESOURCE))
     for one in LibraryDocumentation(source).keywords
-    if not one.deprecated
 ]
 DOCUMENTED = [*load_keywords(), *CHINESE]
 WRONG = {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from importlib.metadata import EntryPoint
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from scripts.add_details import add_details
 
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
+from sage_lab.cli import plugins
 from sage_lab.cli.main import main
 from sage_lab.faults import FaultKind
 from sage_test.reference import search
@@ -74,10 +76,6 @@ def test_the_page_begins_with_twenty_keywords() -> None:
 def test_the_page_ends_with_the_keywords_that_test_only_sage_cluster() -> None:
     last_section = PAGE.partition("\n## Testing sage-cluster itself\n")[2]
     assert tuple(re.findall(r"^## (.+)", last_section, re.MULTILINE)) == SELF_TEST_KEYWORD_GROUPS
-
-
-def test_the_page_hides_aliases() -> None:
-    assert "DEPRECATED" not in PAGE
 
 
 def test_the_first_keywords_cover_the_suite_of_a_new_project() -> None:
@@ -173,10 +171,13 @@ def test_nothing_found_says_so() -> None:
     assert "nothing matches 'zzzz'; 'sage-lab vocabulary' shows all" in done.output
 
 
-@pytest.mark.slow
-def test_the_command_s_former_name_still_works() -> None:
-    done = CliRunner().invoke(main, ["words", "worker"])
-    assert (done.exit_code, done.stdout) == (0, words("worker").stdout)
+def test_an_entry_point_that_an_upgrade_left_behind_stops_no_other_command(monkeypatch) -> None:
+    stale = EntryPoint("words", "sage_test.reference.cli:words", plugins.ENTRY_POINT_GROUP)
+    installed = plugins._find_plugin_commands() | {"words": stale}
+    monkeypatch.setattr(plugins, "_find_plugin_commands", lambda: installed)
+    shown = CliRunner().invoke(main, ["--help"])
+    assert (shown.exit_code, "\n  vocabulary " in shown.stdout, "\n  words " in shown.stdout) == (0, True, False)
+    assert "install sage-cluster-lab again" in CliRunner().invoke(main, ["words"]).output
 
 
 def test_a_search_needs_one_word_that_is_known() -> None:

@@ -1,7 +1,7 @@
 """Installs the dependencies that releases share, so that a change to the project alone links none of their files.
 
 A release's `site/` links to each of their top-level entries. It is therefore still one complete directory for
-PYTHONPATH, and controllers of earlier releases can start it and roll back to it.
+PYTHONPATH.
 """
 
 from __future__ import annotations

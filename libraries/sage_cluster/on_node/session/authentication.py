@@ -86,7 +86,6 @@ def check_raylet_token(temp_dir: str, environ: Sequence[str], token: str) -> Non
     """
     if (f"{AUTH_MODE_VARIABLE}=token" in environ) is not bool(token) or token != read_stored_token(temp_dir):
         raise TokenError(
-            # Released suites match this wording.
             f"Ray runs here with another authentication than configured ({AUTH_PATH_CONFIG_KEY}); "
             "remove this controller's token file, so that the next command fetches the head's; or restart the cluster"
         )

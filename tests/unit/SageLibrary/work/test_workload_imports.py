@@ -25,11 +25,3 @@ def test_every_bundled_workload_can_be_imported():
         check=False,
     )
     assert result.returncode == 0, result.stderr
-
-
-@pytest.mark.parametrize(
-    ("released_name", "current_name"),
-    [("executing", "log_execution"), ("COUNTER", "COUNTER_ACTOR_OPTIONS"), ("live", "start_heartbeat_thread")],
-)
-def test_workloads_copied_from_a_release_find_their_imports(released_name, current_name):
-    assert getattr(executions, released_name) is getattr(executions, current_name)

@@ -69,7 +69,7 @@ def test_every_option_of_ray_is_known():
             "--entrypoint-memory=0 --submission-id=a --no-wait -- x --no-wait",
         ),
         ("x -v --address a", "--submission-id=ID --no-wait -- x -v --address a"),
-        ("x --no-wait --working-dir src -- --no-upload", "--submission-id=ID --no-wait -- x --no-upload"),
+        ("x --no-upload --working-dir src", "--submission-id=ID --no-wait -- x --no-upload --working-dir src"),
     ],
 )
 def test_options_are_told_from_the_command(client, given, passed):

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sage_cluster import ClusterManager, ConfigManager, WorkerManager
+from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination import lease as lease_module
 from sage_cluster.coordination.membership import Membership
@@ -20,8 +20,6 @@ from sage_cluster.nodes.fingerprint import compute_settings_fingerprint
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node.cluster_record import cluster_files, intent, record, stop_mark
 from sage_cluster.operation import SUPERVISE_OPERATION, Kind, Operation, get_operation_kind
-from sage_cluster.operations.operations import OperationRunner
-from sage_cluster.ssh.pool import SshPool
 from sage_cluster.steps.former_heads import FormerHeadTracker
 from sage_cluster.supervision.health import RepairAction
 from sage_cluster.supervision.leadership import Leadership
@@ -348,20 +346,6 @@ def test_start_warns_of_a_witness_that_cannot_store_the_record(alice, witnesses)
 def test_two_workers_on_one_machine_are_two_witnesses(bob):
     bob.config.set("workers_ssh_hosts", "a,second=a,b")
     assert [node.name for node in get_witnesses(bob.config.load())] == ["head", "a", "second"]
-
-
-@pytest.mark.parametrize("argument", ["pool", "operations", "report"])
-def test_a_manager_with_deprecated_arguments_coordinates(alice, bob, nodes, argument):
-    given = {
-        "pool": SshPool(lambda: bob.config.load().ssh),
-        "operations": OperationRunner(bob.config.path),
-        "report": print,
-    }
-    with pytest.deprecated_call():
-        workers = WorkerManager(bob.config, **{argument: given[argument]})
-    assert workers.stop_workers().success
-    repair(alice, "a")
-    assert nodes.running == {"head"}
 
 
 def test_the_label_does_not_decide_the_kind_except_for_earlier_releases(alice):

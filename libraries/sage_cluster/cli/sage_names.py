@@ -20,17 +20,17 @@ COMMAND_ALIASES = {
     "worker deploy": "deploy",
     "worker logs": "logs",
 }
-"""Maps each former command name to the current command."""
+"""Maps each of SAGE's command names to ours."""
 addresses_argument = click.argument("addresses", nargs=-1, required=True, metavar="HOST[:PORT]...")
 
 
-def register_legacy_aliases(root_group: click.Group) -> None:
-    """Register the former command and option names as hidden aliases."""
-    _add_legacy_options(root_group)
-    for former_name, current_name in COMMAND_ALIASES.items():
+def register_sage_names(root_group: click.Group) -> None:
+    """Register SAGE's command and option names as hidden aliases."""
+    _add_sage_options(root_group)
+    for sage_name, current_name in COMMAND_ALIASES.items():
         alias = copy.copy(_find_command(root_group, current_name))
         alias.hidden = True
-        group_path, _, alias_name = former_name.rpartition(" ")
+        group_path, _, alias_name = sage_name.rpartition(" ")
         cast(click.Group, _find_command(root_group, group_path)).add_command(alias, alias_name)
     for group_name, commands in {
         "": (_print_version,),
@@ -42,7 +42,7 @@ def register_legacy_aliases(root_group: click.Group) -> None:
             cast(click.Group, _find_command(root_group, group_name)).add_command(command)
 
 
-def _add_legacy_options(root_group: click.Group) -> None:
+def _add_sage_options(root_group: click.Group) -> None:
     for start_command, restart_command in {"start": "restart", "head start": "head restart"}.items():
         advice = f"running nodes are left alone; to restart them, run 'sage-cluster {restart_command}'"
         _find_command(root_group, start_command).params.append(_make_ignored_option(["--force", "-f"], advice))

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster import ConfigManager
 from sage_cluster.cli.setup_ssh import _ensure_public_key
 from sage_cluster.errors import SshError
 from tests.support.cluster_command import call, unreachable_cluster
@@ -68,13 +67,6 @@ def test_a_former_key_of_the_file_is_read_and_changed(path: Path) -> None:
     assert ConfigManager(path).load().recovery.heartbeat_interval == 7
     ConfigManager(path).set("recovery.heartbeat_interval", 8)
     assert path.read_text().endswith("\nrecovery: {beat: 8}\n")
-
-
-def test_former_keys_of_the_status_are_there(path: Path) -> None:
-    output = json.loads(call("--config", path, "status", "--json").stdout)
-    assert (output["strangers"], output["troubles"]) == (output["unknown_nodes"], output["incidents"])
-    status = ClusterManager(ConfigManager(path)).status_cluster()
-    assert (status.strangers, status.troubles) == (status.unknown_nodes, status.incidents)
 
 
 @pytest.mark.parametrize(
