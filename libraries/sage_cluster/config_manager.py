@@ -20,7 +20,8 @@ from sage_cluster.config.exposure import generate_token_path
 from sage_cluster.config.foreign import convert_foreign_file, make_foreign_format_error, read_foreign_file
 from sage_cluster.config.importers.ansible_ini import is_ini_inventory
 from sage_cluster.config.locations import find_default_path
-from sage_cluster.config.schema import RENAMED_KEYS, Config
+from sage_cluster.config.migration import find_stored_key, migrate_key
+from sage_cluster.config.schema import Config
 from sage_cluster.config.workers import (
     DEFAULT_SSH_PORT,
     Worker,
@@ -140,7 +141,7 @@ class ConfigManager:
                 if isinstance(parent, dict):
                     parent[part] = _expand_to_mapping(parent.get(part), parts[:depth])
                 parent = parent[_require_settable_key(parent, part, key, self._path)]
-            parent[_require_settable_key(parent, _get_key_name_in_file(parent, parts), key, self._path)] = value
+            parent[_require_settable_key(parent, find_stored_key(data, parts)[-1], key, self._path)] = value
 
         self._update_file(set_value)
 
@@ -152,7 +153,7 @@ class ConfigManager:
             parent: Any = data
             for part in parts[:-1]:
                 parent = None if (key_or_index := _find_key_or_index(parent, part)) is None else parent[key_or_index]
-            is_present = isinstance(parent, dict) and (name := _get_key_name_in_file(parent, parts)) in parent
+            is_present = isinstance(parent, dict) and (name := find_stored_key(data, parts)[-1]) in parent
             if is_present:
                 del parent[name]
             return is_present
@@ -373,10 +374,10 @@ def _locate_worker_lists(data: ConfigData) -> list[tuple[ConfigData, str]]:
 
 
 def _split_key(key: str) -> list[str]:
-    """Split a dotted key into its parts. A deprecated key is first translated to its current name."""
+    """Split a dotted key into its parts."""
     if not all(key.split(".")):
         raise ConfigError(f"the key is {key!r}, expected a dotted name, such as head.head_port")
-    return RENAMED_KEYS.get(key, key).split(".")
+    return migrate_key(key).split(".")
 
 
 def _expand_to_mapping(value: object, key_parts: list[str]) -> object:
@@ -390,22 +391,6 @@ def _expand_to_mapping(value: object, key_parts: list[str]) -> object:
     if isinstance(value, str) and key_parts[-1] == "health_check":
         return {"command": value}
     return {} if value is None else value
-
-
-def _get_key_name_in_file(container: object, key_parts: list[str]) -> str:
-    """Return the name that the configuration file uses for a setting: its current name or its deprecated one.
-
-    ``key_parts`` is the setting's dotted key, split at the dots, and ``container`` is the section to search. The
-    deprecated name is returned only if the section has it and lacks the current name.
-    """
-    former_name = next(
-        (old_key.split(".")[-1] for old_key, new_key in RENAMED_KEYS.items() if new_key == ".".join(key_parts)), None
-    )
-    return (
-        former_name
-        if former_name and isinstance(container, dict) and former_name in container and key_parts[-1] not in container
-        else key_parts[-1]
-    )
 
 
 def _find_key_or_index(container: object, key_part: str) -> str | int | None:

@@ -27,8 +27,7 @@ class Kind(StrEnum):
 class Operation:
     """The description of a cluster operation.
 
-    ``label`` is the name shown to users. The labels of a repair and of a supervisor that runs as a service must not
-    change, because older versions of sage-cluster recognise these operations by label.
+    ``label`` is the name shown to users.
 
     If the operation is interrupted, running `sage-cluster` with ``arguments`` completes it.
     """
@@ -66,12 +65,5 @@ def format_flags(**options: bool) -> list[str]:
 
 
 def get_operation_kind(holder: Mapping[str, object]) -> Kind:
-    """Return the kind of operation that the holder of a lock or lease is running.
-
-    Releases before 0.3.0 did not record the kind, so for them it is inferred from the operation's label.
-    """
-    if "kind" in holder:
-        return next((kind for kind in Kind if kind == holder["kind"]), Kind.OTHER)
-    if holder["operation"] == SUPERVISE_SERVICE_OPERATION.label:
-        return Kind.SERVICE
-    return Kind.REPAIR if str(holder["operation"]).startswith("repair ") else Kind.OTHER
+    """Return the kind of operation that the holder of a lock or lease is running. An unknown kind is `Kind.OTHER`."""
+    return next((kind for kind in Kind if kind == holder.get("kind")), Kind.OTHER)

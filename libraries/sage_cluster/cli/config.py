@@ -258,10 +258,10 @@ def _format_value(value: object) -> str:
 
 def is_known_key(key: str) -> bool:
     """Return whether a dotted key is a known setting, or the parent or child of a known setting."""
+    from sage_cluster.config.migration import migrate_key
     from sage_cluster.config.reference import get_default_settings
-    from sage_cluster.config.schema import RENAMED_KEYS
 
-    key = RENAMED_KEYS.get(key, key)
+    key = migrate_key(key)
     return any(
         f"{key}.".startswith(f"{known_key}.") or known_key.startswith(f"{key}.") for known_key in get_default_settings()
     )

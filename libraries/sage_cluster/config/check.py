@@ -19,9 +19,9 @@ from pydantic.fields import FieldInfo
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
 from sage_cluster.config.document import Document, KeyPath
 from sage_cluster.config.foreign import detect_foreign_format, make_foreign_format_error
-from sage_cluster.config.migration import migrate_config
+from sage_cluster.config.migration import find_stored_key, migrate_config, migrate_key
 from sage_cluster.config.node_settings import NodeSettings
-from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS, RENAMED_KEYS, Config, is_loopback
+from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS, Config, is_loopback
 from sage_cluster.config.setup_guard import SkippedCommand, find_unsafe_setup_commands, remove_skipped_commands
 from sage_cluster.config.shell.redaction import redact_secrets
 from sage_cluster.config.unexpanded import iter_unexpanded_variable_warnings
@@ -185,7 +185,7 @@ def _format_validation_error(
         if validator_exception
         else (field_description or validation_error["msg"].removeprefix("Input should be "))
     )
-    key = key[:-1] if key[-1:] == (PYDANTIC_INVALID_KEY_MARKER,) else key
+    key = find_stored_key(document.data, key[:-1] if key[-1:] == (PYDANTIC_INVALID_KEY_MARKER,) else key)
     location = f"{path}:{document.get_line_number(key)}"
     if not key:
         return f"{location}: expected {expected_value_text}"
@@ -211,8 +211,6 @@ def _get_quoting_hint(validation_error: Mapping[str, Any]) -> str:
 
 
 def _describe_expected_value(key: KeyPath) -> str:
-    if format_key_path(key) in RENAMED_KEYS:
-        key = tuple(RENAMED_KEYS[format_key_path(key)].split("."))
     annotation: Any = Config
     description = dict_key_description = ""
     for part in key:
@@ -264,7 +262,7 @@ def _find_unknown_keys(annotation: Any, data: object, key: KeyPath = ()) -> Iter
         return
     for name, value in data.items():
         field = model.model_fields.get(name)
-        if field is None and format_key_path((*key, name)) not in RENAMED_KEYS:
+        if field is None and migrate_key(dotted_key := format_key_path((*key, name))) == dotted_key:
             close_matches = difflib.get_close_matches(str(name), list(model.model_fields), n=1)
             yield (*key, name), format_key_path((*key, close_matches[0])) if close_matches else ""
         elif field:

@@ -1,26 +1,22 @@
 """Prevents harmful entries in ``setup_commands`` from running on the nodes.
 
-Setup commands run before every operation on a node, even status queries and dry runs. In release 0.1.0, `config import`
-copied all unrecognised commands into ``setup_commands``. Existing files may therefore contain commands such as `ray
-stop` or `rm -rf`.
+Setup commands run before every operation on a node, even status queries and dry runs.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from sage_cluster.config.document import Document, KeyPath
+from sage_cluster.config.migration import has_unchecked_setup_commands
 from sage_cluster.config.shell.hazards import find_hazard_in_script
 from sage_cluster.config.shell.preparation import is_condition, is_harmless, prepares_environment
 from sage_cluster.config.shell.syntax import CompoundStatement, ShellSyntaxError, Statement, parse_script
 
 SETUP_COMMANDS_KEY = "setup_commands"
 _NODE_SECTIONS = ("head", "worker", "ssh", "workers_ssh_hosts", "worker_groups")
-_LEGACY_IMPORT_HEADER_PATTERN = re.compile(r"^# Made of .* by 'sage-cluster config import'\.\s*$", re.MULTILINE)
-"""Matches the comment that release 0.1.0 wrote at the top of an imported configuration."""
 
 
 @dataclass(frozen=True)
@@ -41,11 +37,11 @@ class SkippedCommand:
 def find_unsafe_setup_commands(document: Document) -> list[SkippedCommand]:
     """Return the configuration's setup commands that are unsafe to run.
 
-    A command is unsafe if it is known to be harmful. In a file written by release 0.1.0's `config import`, a command is
-    also unsafe unless it is known to be harmless, because that release copied commands unchecked.
+    A command is unsafe if it is known to be harmful. If the file's commands were imported unchecked, a command is also
+    unsafe unless it is known to be harmless.
     """
     unsafe_commands = []
-    is_legacy_import = bool(_LEGACY_IMPORT_HEADER_PATTERN.search(document.text))
+    is_unchecked = has_unchecked_setup_commands(document.text)
     for key, command in (
         entry
         for section_name in _NODE_SECTIONS
@@ -53,7 +49,7 @@ def find_unsafe_setup_commands(document: Document) -> list[SkippedCommand]:
     ):
         if reason := find_hazard_in_script(command):
             fix = "remove it: setup commands run before every operation, including status and dry runs"
-        elif is_legacy_import and not ((script := _try_parse_shell_command(command)) and is_harmless(script)):
+        elif is_unchecked and not ((script := _try_parse_shell_command(command)) and is_harmless(script)):
             reason = "was copied by an earlier 'config import' and is not known to be harmless"
             fix = "remove it; if it only prepares the environment, remove the file's comment 'Made of ...' instead"
         else:

@@ -9,8 +9,9 @@ from typing import Annotated, Any, Union, get_args, get_origin
 from pydantic import BaseModel
 
 from sage_cli.scalars import coerce_to_number, format_yaml_scalar, is_octal_or_sexagesimal
+from sage_cluster.config.migration import migrate_key
 from sage_cluster.config.ray_yaml import ENV_VARS_KEY
-from sage_cluster.config.schema import RENAMED_KEYS, Config
+from sage_cluster.config.schema import Config
 
 
 @dataclass(frozen=True)
@@ -28,7 +29,7 @@ def apply_schema_types(data: object, dotted_key: str = "") -> Any:  # noqa: ANN4
     configuration, such as "head.env". It is "" for the whole file.
     """
     expected_type: Any = Config
-    for part in RENAMED_KEYS.get(dotted_key, dotted_key).split(".") if dotted_key else ():
+    for part in migrate_key(dotted_key).split(".") if dotted_key else ():
         expected_type = _get_item_type(
             expected_type, int(part) if part.isdecimal() and get_origin(expected_type) is tuple else part
         )

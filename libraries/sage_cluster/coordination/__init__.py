@@ -9,7 +9,7 @@ Besides the mechanisms in docs/architecture.md, the record has:
 - A proposal, which holds the edits of an unfinished operation. If Ann raises `worker.num_cpus` and her controller
   dies, Bo's repeated `restart` applies her value although his file lacks it.
 - An epoch, which tells a cluster from an earlier one of the same name. It is set once all witnesses have answered,
-  and by `head move`. A copy that lacks the epoch loses its older entries, by wall time. Release 0.2.0 ignores it.
+  and by `head move`. A copy that lacks the epoch loses its older entries, by wall time.
 - An origin, which lists the keys of the cluster's first file that its first operation did not apply. A job that is in
   neither the definition nor the origin counts as removed; one in the origin has only not been started yet.
 

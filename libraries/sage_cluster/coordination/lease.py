@@ -33,6 +33,7 @@ from sage_cluster.on_node.cluster_record.intent import EPOCH_KEY, merge_entries,
 from sage_cluster.on_node.protocol import LeaseHolder, LeaseRequest, SharedStateRecord
 from sage_cluster.operation import Operation
 from sage_cluster.state.holder import get_process_start_time, make_holder_for_this_process
+from sage_cluster.state.migration import migrate_holder
 
 OPERATION_LEASE_NAME = "operation"
 SUPERVISOR_LEASE_NAME = "supervisor"
@@ -288,7 +289,7 @@ class Lease:
             self.records_by_witness[name]["leases"].get(self._name)
             for name in sorted(self._get_witnesses_with_outcome("refused"))
         )
-        return next((lease["holder"] for lease in competing_leases if lease), None)
+        return next((migrate_holder(lease["holder"]) for lease in competing_leases if lease), None)
 
 
 def _compute_short_hash(text: str) -> str:

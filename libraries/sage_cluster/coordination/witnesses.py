@@ -19,6 +19,7 @@ from sage_cluster.errors import SageError
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.on_node.cluster_record.intent import merge_entries, unpack_entries
 from sage_cluster.on_node.protocol import LeaseState, SharedStateRecord
+from sage_cluster.state.migration import migrate_holder
 from sage_cluster.waiting import SIGNAL_POLL_SECONDS
 
 WITNESS_WORKER_COUNT = 2
@@ -49,7 +50,8 @@ def merge_record_entries(
 def find_latest_lease(records: Iterable[SharedStateRecord], lease_name: str) -> LeaseState | None:
     """Return the most recently renewed copy of the named lease, preferring copies that have not expired."""
     leases = [record["leases"][lease_name] for record in records if lease_name in record["leases"]]
-    return min(leases, key=lambda lease: (not lease["is_live"], lease["age"]), default=None)
+    latest = min(leases, key=lambda lease: (not lease["is_live"], lease["age"]), default=None)
+    return {**latest, "holder": migrate_holder(latest["holder"])} if latest else None
 
 
 class WitnessClient:

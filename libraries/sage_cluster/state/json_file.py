@@ -18,10 +18,7 @@ from sage_cluster.state.writing import lock_for_writing, remove_file_durably, wr
 LOCK_TIMEOUT_SECONDS = 10.0
 MAX_FILE_BYTES = 1 << 24
 FORMAT_VERSION_ENTRY_KEY = "format version"
-"""The key under which the format version is stored. It cannot collide with a node name.
-
-The value has the same shape as a node's entry, so that a supervisor from an earlier release can still read the file.
-"""
+"""The key under which the format version is stored, as the first item of a list. It cannot collide with a node name."""
 Value = TypeVar("Value", bound=Mapping[str, object])
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,6 @@ import fcntl
 import json
 import logging
 import os
-import re
 import socket
 import stat
 import time
@@ -19,13 +18,8 @@ from sage_cli.waiting import Deadline
 from sage_cluster.errors import SageError
 from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import Operation
-from sage_cluster.state.holder import (
-    is_alive,
-    is_local_holder,
-    make_holder_for_this_process,
-    make_holder_from_pid,
-    parse_holder,
-)
+from sage_cluster.state.holder import is_alive, is_local_holder, make_holder_for_this_process, parse_holder
+from sage_cluster.state.migration import migrate_holder, parse_pid_only_lock
 from sage_cluster.waiting import POLL_SECONDS
 
 PRIVATE_FILE_MODE = 0o600
@@ -224,10 +218,10 @@ def make_lock_open_error(resource_name: str, path: Path, error: OSError) -> Sage
 def _read_holder(descriptor: int) -> LockHolder | None:
     try:
         text = os.pread(descriptor, MAX_LOCK_FILE_BYTES, 0).decode("utf-8", "replace")
-        contains_only_pid = re.fullmatch(r"[0-9]{1,7} *", text)
-        return make_holder_from_pid(int(text), os.fstat(descriptor)) if contains_only_pid else parse_holder(text)
+        holder = parse_holder(text) or parse_pid_only_lock(text, os.fstat(descriptor))
     except OSError:  # a directory or a pipe
         return None
+    return migrate_holder(holder) if holder else None
 
 
 def _is_same_file(descriptor: int, path: Path) -> bool:

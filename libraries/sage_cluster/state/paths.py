@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
+
+from sage_cluster.state.migration import migrate_paths
 
 
 @dataclass(frozen=True)
@@ -24,34 +26,21 @@ class StatePaths:
     supervisor_states: Path
     supervisor_log: Path
     legacy_journal: Path | None = None
-    """The journal path that the first release used, if it differs from the current path."""
+    """A journal under another name, whose events precede those of ``journal``. It is only read."""
 
     @classmethod
     def for_config(cls, config_path: Path) -> StatePaths:
         """Return the paths of the state files for a configuration file. The configuration file need not exist."""
         real_config_path = Path(os.path.realpath(config_path))
         # `config.yaml` and `config.yml` in the same directory are different clusters.
-        current_paths = cls._from_base_name(
+        current_paths = cls.from_base_name(
             real_config_path,
             real_config_path.stem if real_config_path.suffix == ".yaml" else f".{real_config_path.name}",
         )
-        # The first release named the files after the configuration file's stem, and did not follow symbolic links.
-        unresolved_config_path = Path(os.path.realpath(config_path.parent), config_path.name)
-        legacy_paths = cls._from_base_name(unresolved_config_path, unresolved_config_path.stem)
-        has_same_stem_yaml_file = unresolved_config_path.suffix != ".yaml" and os.path.lexists(
-            unresolved_config_path.with_suffix(".yaml")
-        )
-        if legacy_paths == current_paths or has_same_stem_yaml_file or not legacy_paths._has_journal():
-            return current_paths
-        # A supervisor of the first release may still hold its lock, so that cluster keeps using the legacy paths.
-        return (
-            replace(current_paths, legacy_journal=legacy_paths.journal)
-            if current_paths._has_journal()
-            else legacy_paths
-        )
+        return migrate_paths(config_path, current_paths)
 
     @classmethod
-    def _from_base_name(cls, config_path: Path, base_name: str) -> StatePaths:
+    def from_base_name(cls, config_path: Path, base_name: str) -> StatePaths:
         return cls(
             journal=config_path.with_name(f"{base_name}.journal.jsonl"),
             journal_lock=config_path.with_name(f".{config_path.name}.journal"),
@@ -71,6 +60,3 @@ class StatePaths:
     def list_all_paths(self) -> list[Path]:
         """Return the paths of all state files, whether or not they exist."""
         return [self.rotated_journal, self.definition.parent, *filter(None, vars(self).values())]
-
-    def _has_journal(self) -> bool:
-        return os.path.lexists(self.journal) or os.path.lexists(self.rotated_journal)

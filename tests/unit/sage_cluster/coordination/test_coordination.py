@@ -348,9 +348,7 @@ def test_two_workers_on_one_machine_are_two_witnesses(bob):
     assert [node.name for node in get_witnesses(bob.config.load())] == ["head", "a", "second"]
 
 
-def test_the_label_does_not_decide_the_kind_except_for_earlier_releases(alice):
+def test_the_label_does_not_decide_the_kind(alice):
     assert alice.pause_cluster().success
     with alice.operations.exclusive("repair the roof"):
         assert get_operation_kind(alice.operations.current()) is Kind.OTHER
-    assert get_operation_kind({"operation": "repair a"}) is Kind.REPAIR
-    assert get_operation_kind({"operation": "supervise as a service"}) is Kind.SERVICE

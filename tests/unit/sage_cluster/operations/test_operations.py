@@ -27,8 +27,8 @@ from sage_cluster.state.holder import make_holder_for_this_process
 
 HOLD = (
     "import sys; from pathlib import Path; from sage_cluster.operations.operations import OperationRunner\n"
-    "from sage_cluster.operation import Operation, get_operation_kind\n"
-    "operation = Operation(get_operation_kind({'operation': sys.argv[2]}), sys.argv[2])\n"
+    "from sage_cluster.operation import Kind, Operation\n"
+    "operation = Operation(Kind.REPAIR if sys.argv[2].startswith('repair ') else Kind.OTHER, sys.argv[2])\n"
     "with OperationRunner(Path(sys.argv[1])).exclusive(operation, dry_run=True):\n"
     "    print('held', flush=True); sys.stdin.read()\n"
 )
