@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from sage_results.recording.migration import migrate_event
+
 PROGRESS_FILE_NAME = "run.json"
 """The name of the file in which a running test process publishes its progress.
 
@@ -62,7 +64,7 @@ def parse_events(text: str) -> ParsedEventFile:
         if not line.strip():
             continue
         try:
-            event_fields = json.loads(line)
+            event_fields = migrate_event(json.loads(line))
             timestamp, name = float(event_fields["monotonic"]), str(event_fields["event"])
         except (ValueError, KeyError, TypeError):
             unreadable_line_count += 1

@@ -253,7 +253,7 @@ def _extract_operations(journal: Iterable[Event]) -> list[Operation]:
     for event in journal:
         if event.name == "begin":
             operations.append(Operation(event.details["operation"], event.at, None))
-        elif event.name in {"end", "interrupted", "torn"}:
+        elif event.name in {"end", "interrupted"}:
             for index in range(len(operations) - 1, -1, -1):
                 if operations[index].name == event.details["operation"] and operations[index].end is None:
                     operations[index] = replace(operations[index], end=event.at)
@@ -275,7 +275,7 @@ def _extract_faults(events: Iterable[Event]) -> list[Fault]:
                 effective=event.at if event.name == "effective" else fault.effective,
                 healed=event.at if event.name in {"healed", "ineffective"} else fault.healed,
                 ineffective=fault.ineffective or event.name == "ineffective",
-                injected_at={**fault.injected_at, **event.details.get("injected_at", event.details.get("acted", {}))},
+                injected_at={**fault.injected_at, **event.details.get("injected_at", {})},
             )
     return list(faults.values())
 

@@ -15,7 +15,7 @@ from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsu
 from sage_results.recording.figures import FaultTimings, measure_fault_timings, measure_ray_detection_time
 from sage_results.recording.invocation import Invocation
 from sage_results.recording.metadata import LAB_METADATA_KEY
-from sage_results.recording.migration import convert_legacy_test
+from sage_results.recording.migration import migrate_recordings
 from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.recording import RayObservation, Recording
 from sage_results.recording.row_result import RowResult
@@ -180,33 +180,14 @@ class Run:
 
         Raises ValueError if the run's files are incomplete or were written by a newer release.
         """
-        if not (directory / RUN_FILE_NAME).exists():
-            return _read_legacy_run(directory / RECORDINGS_FILE_NAME)
-        json_bytes = (directory / RUN_FILE_NAME).read_bytes()
-        _reject_newer_format(directory / RUN_FILE_NAME, json.loads(json_bytes))
-        return TypeAdapter(Run).validate_json(json_bytes)
-
-
-def _read_legacy_run(path: Path) -> Run:
-    """Load a test run from a ``recordings.json`` file in the format of the first release.
-
-    That format stores times relative to the start of each test, but not when the test started. Each test is therefore
-    assumed to start when the previous one ends.
-    """
-    content = json.loads(path.read_bytes())
-    _reject_newer_format(path, content)
-    try:
-        run, start_time = Run(content["suite"], content["time"], measures=content["measures"]), 0.0
-        for test in content["results"]:
-            recording, fault_timings = convert_legacy_test(test, start_time)
-            outcome = Outcome(test["outcome"])
-            run.tests.append(
-                RecordedTest(test["name"], test["suite"], outcome, test["message"], recording, fault_timings)
-            )
-            start_time = recording.end
-    except (KeyError, TypeError) as error:
-        raise ValueError(f"{path} is not a complete recording of a run: {error!r}") from error
-    return run
+        has_run_file = (directory / RUN_FILE_NAME).exists()
+        path = directory / (RUN_FILE_NAME if has_run_file else RECORDINGS_FILE_NAME)
+        content = json.loads(path.read_bytes())
+        _reject_newer_format(path, content)
+        try:
+            return TypeAdapter(Run).validate_python(content if has_run_file else migrate_recordings(content))
+        except (KeyError, TypeError) as error:
+            raise ValueError(f"{path} is not a complete recording of a run: {error!r}") from error
 
 
 def _try_read_json(path: Path) -> object:

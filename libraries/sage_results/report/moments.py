@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from sage_results.recording.migration import migrate_event
 from sage_results.report.failures import (
     LOG_HEADER_PREFIX,
     RAY_LOGS_FILE_NAME,
@@ -21,7 +22,7 @@ CLOCK_OFFSET_TOLERANCE = timedelta(seconds=1.5)
 """The largest clock offset to ignore. A test's start is logged in whole seconds, so small offsets mean nothing."""
 RAY_STATISTICS_DUMP_MARKER = "Event stats:"
 """The ending of a Ray log line that introduces a long statistics dump."""
-OMITTED_EVENT_FIELDS = {"time", "monotonic", "pid", "nodes", "acted", "fault"}
+OMITTED_EVENT_FIELDS = {"time", "monotonic", "pid", "nodes", "injected_at", "fault"}
 """The event fields that are omitted from messages."""
 
 
@@ -65,7 +66,7 @@ def read_evidence_log_messages(
 def _read_event_messages(path: Path) -> Iterator[LogMessage]:
     for line in path.read_text(encoding="utf-8").splitlines() if path.exists() else ():
         try:
-            event = json.loads(line)
+            event = migrate_event(json.loads(line))
             time = datetime.fromisoformat(event["time"])
         except (ValueError, KeyError, TypeError):  # the file's first line may be truncated
             continue
