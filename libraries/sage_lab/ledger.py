@@ -25,6 +25,7 @@ from typing import NamedTuple, TypeVar
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_lab.errors import LabError, LedgerError, SweepError
+from sage_lab.migration import migrate_ledger_entry
 
 
 class NotCleanedUpMessage(str):
@@ -119,7 +120,7 @@ class Ledger:
         except FileNotFoundError:
             return []
         lines = content.split(b"\n")[:-1]
-        return [self._parse_entry(line_number, line) for line_number, line in enumerate(lines, start=1)]
+        return [entry for number, line in enumerate(lines, start=1) for entry in self._parse_line(number, line)]
 
     def undo(self, handlers_by_kind: Mapping[str, UndoHandler] | None = None) -> list[str]:
         """Remove all recorded resources, newest first, and return a description of each.
@@ -194,7 +195,7 @@ class Ledger:
                 fix=f"run the command as the lab's owner, who alone may write the ledger; this is user {os.geteuid()}",
             )
 
-    def _parse_entry(self, line_number: int, line: bytes) -> LedgerEntry:
+    def _parse_line(self, line_number: int, line: bytes) -> list[LedgerEntry]:
         try:
             content = json.loads(line)
             if problem := describe_unsupported_format(content):
@@ -209,4 +210,4 @@ class Ledger:
                 where=str(self.path),
                 fix="remove that line by hand, then run 'sage-lab sweep' again",
             )
-        return LedgerEntry(kind, target)
+        return [LedgerEntry(*entry) for entry in migrate_ledger_entry(self.path.parent, kind, target)]

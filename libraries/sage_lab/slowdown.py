@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from sage_lab.errors import NodeNotReadyError
+from sage_lab.migration import migrate_slowdown_path
 from sage_lab.model import Completed
 
 BASELINE_RAY_IMPORT_SECONDS = 1.0
@@ -33,7 +34,6 @@ messages = min((time.process_time() - import_seconds) / {BASELINE_SOCKET_IO_SECO
 print("slowdown", max(import_seconds / {BASELINE_RAY_IMPORT_SECONDS}, messages))
 """
 _SLOWDOWN_FILE_NAME = "slowdown"
-_LEGACY_SLOWDOWN_FILE_NAME = "pace"
 _BENCHMARK_TIMEOUT_SECONDS = 300.0
 
 
@@ -69,7 +69,6 @@ def _measure_head_slowdown(head_name: str, run_python: Callable[[str, float], Co
 
 def read_slowdown_factor(lab_directory: Path) -> float:
     """Return the slowdown factor saved in a lab's directory, or 1 if the lab has not been built."""
-    for file_name in (_SLOWDOWN_FILE_NAME, _LEGACY_SLOWDOWN_FILE_NAME):
-        with contextlib.suppress(FileNotFoundError):
-            return float((lab_directory / file_name).read_text(encoding="utf-8"))
+    with contextlib.suppress(FileNotFoundError):
+        return float(migrate_slowdown_path(lab_directory / _SLOWDOWN_FILE_NAME).read_text(encoding="utf-8"))
     return 1.0

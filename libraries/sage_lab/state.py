@@ -21,6 +21,7 @@ from sage_lab.errors import LabError, LabNameError, LabNotUpError, SweepError
 from sage_lab.ledger import Ledger, register_undo_handler
 from sage_lab.machine import capabilities, cgroups, kernel, lock, signals, user_namespace
 from sage_lab.machine.namespaces import NETNS_DIRECTORY, call_on_host
+from sage_lab.migration import migrate_lab_description
 from sage_lab.provider_names import AUTO_VM_PROVIDER, VAGRANT_PROVIDER
 from sage_lab.vagrant_project import VagrantProject
 
@@ -31,8 +32,6 @@ MAX_REMOVAL_ATTEMPTS = 20
 
 Running cluster managers keep writing files there until they notice the removal.
 """
-_DEFAULT_LIFETIME_BY_PROVIDER = {"container": "boot", "static": "own"}
-"""The default ``lifetime`` of each provider. The first release did not save this key in lab.json."""
 _LAB_NAME_PATTERN = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?")
 
 
@@ -259,7 +258,7 @@ def read_lab_description(directory: Path) -> dict[str, Any] | None:
         return None
     if not isinstance(content, dict) or not ("topology" in content or describe_unsupported_format(content)):
         return None
-    return {"lifetime": _DEFAULT_LIFETIME_BY_PROVIDER.get(str(content.get("provider", "container")), "lab"), **content}
+    return migrate_lab_description(content)
 
 
 def reject_lab_from_newer_release(directory: Path) -> None:

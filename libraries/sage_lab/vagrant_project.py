@@ -11,9 +11,7 @@ from typing import Any
 
 from sage_cli.formats import FORMAT_VERSION_KEY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_lab.errors import LabError
-
-LEGACY_LAB_NAME = "lab-by-hand"
-"""The lab name used by older Vagrantfiles, which did not save their settings."""
+from sage_lab.migration import UNSAVED_VAGRANT_SETTINGS
 
 
 @dataclass(frozen=True)
@@ -59,7 +57,7 @@ class VagrantProject:
 
     @property
     def lab_name(self) -> str:
-        return str(self.read_settings().get("name", LEGACY_LAB_NAME))
+        return str((UNSAVED_VAGRANT_SETTINGS | self.read_settings())["name"])
 
     @property
     def default_lab_name(self) -> str:

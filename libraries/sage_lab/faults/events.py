@@ -26,7 +26,6 @@ def append_fault_event(
     - ``reason``: an explanation of the event.
     - ``injected_at``: the time of injection for each node, on this machine's monotonic clock. Container nodes use the
       same clock.
-    - ``acted``: the old name of ``injected_at``.
     """
     now = time.monotonic()
     log_entry = {

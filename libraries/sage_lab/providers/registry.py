@@ -89,7 +89,7 @@ class Choice:
         inventory_data = content.get("inventory")
         return cls(
             Topology.from_mapping(content["topology"], where=where),
-            content.get("provider", DEFAULT_PROVIDER),
+            content["provider"],
             Inventory.from_mapping(inventory_data) if inventory_data else None,
             VagrantProject(Path(content["adopted"])) if content.get("adopted") else None,
         )

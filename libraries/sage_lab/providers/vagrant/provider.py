@@ -23,6 +23,7 @@ from sage_lab.errors import CommandTimeoutError, MachineError, NodeNotReadyError
 from sage_lab.ledger import Ledger
 from sage_lab.machine import commands, user_namespace
 from sage_lab.machine.namespaces import call_on_host
+from sage_lab.migration import migrate_machine_settings
 from sage_lab.model import CONTROLLER_LAST_OCTET, Completed, LabNode, NodeHealth, list_topology_nodes
 from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
@@ -75,7 +76,8 @@ class VagrantProvider(Provider):
         super().__init__(lab, directory)
         self._topology = topology
         self.project = VagrantProject(directory / "vagrant")
-        self._apply_settings(free_networks.load_saved_settings(directory / free_networks.SAVED_SETTINGS_FILE_NAME))
+        saved_settings = free_networks.load_saved_settings(directory / free_networks.SAVED_SETTINGS_FILE_NAME)
+        self._apply_settings(migrate_machine_settings(saved_settings))
 
     def get_build_settings(self) -> Mapping[str, Any]:
         """Return $SAGE_BOX, $SAGE_ACCELERATION and a digest of the Vagrantfile and the provisioning scripts."""
@@ -120,7 +122,7 @@ class VagrantProvider(Provider):
         if (
             capability is Capability.SSH_SERVER
             and "login" in self._saved_settings
-            and "lab_port" not in self._saved_settings
+            and not self._saved_settings["lab_port"]
         ):
             return "an earlier release built these machines, without a management SSH server"
         return super().unsupported_reason(capability)
@@ -302,9 +304,7 @@ class VagrantProvider(Provider):
         if "addresses" not in self._saved_settings:
             return node
         control_address = self._saved_settings["addresses"].get(node.name, node.control_address)
-        last_octet = self._saved_settings.get("numbers", {}).get(
-            node.name, node.number
-        )  # an earlier spare may not exist
+        last_octet = self._saved_settings["numbers"].get(node.name, node.number)  # an earlier spare may not exist
         return replace(
             node, control_address=control_address, cluster_address=f"{self._saved_settings['cluster']}.{last_octet}"
         )

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from sage_lab.errors import HostCommandError, MissingProgramError, SweepError
 from sage_lab.ledger import NotCleanedUpMessage, register_undo_handler
-from sage_lab.providers.vagrant import libvirt, networks
+from sage_lab.providers.vagrant import libvirt
 from sage_lab.providers.vagrant.ownership import OwnedLab
 from sage_lab.state import get_lab_directory
 from sage_lab.vagrant_project import VagrantProject
@@ -21,31 +21,25 @@ def _is_named_for_lab(lab_directory: Path, object_name: str) -> bool:
 def remove_machine(name: str) -> bool | NotCleanedUpMessage:
     """Remove a lab's machine and its disks. Returns whether any existed; raises SweepError."""
     lab_name, _, node = name.partition("_")
-    return _remove(lab_name, lambda lab: [lab.remove_machine(node)])
+    return _remove(lab_name, lambda lab: lab.remove_machine(node))
 
 
 @register_undo_handler("libvirt-network", is_owned_by_lab=_is_named_for_lab)
 def remove_network(name: str) -> bool | NotCleanedUpMessage:
     """Remove a lab's network. Returns whether it existed; raises SweepError."""
-    return _remove(name.partition("_")[0], lambda lab: [lab.remove_network(name)])
+    return _remove(name.partition("_")[0], lambda lab: lab.remove_network(name))
 
 
-@register_undo_handler("libvirt", is_owned_by_lab=lambda lab, target: target == lab.name)
-def remove_legacy_lab(name: str) -> bool | NotCleanedUpMessage:
-    """Remove a lab of the first release, whose ledger has only the lab's name. Raises SweepError."""
-    return _remove(
-        name, lambda lab: [*map(lab.remove_machine, lab.nodes), *map(lab.remove_network, networks.list_names(name))]
-    )
-
-
-def _remove(lab_name: str, remove: Callable[[OwnedLab], list[bool]]) -> bool | NotCleanedUpMessage:
+def _remove(lab_name: str, remove: Callable[[OwnedLab], bool]) -> bool | NotCleanedUpMessage:
     messages: list[str] = []
     try:
         # The pool can be inactive after a reboot, which hides its volumes.
         libvirt.start_storage_pool()
-        results = remove(OwnedLab(VagrantProject(get_lab_directory(lab_name) / "vagrant"), lab_name, messages.append))
+        was_removed = remove(
+            OwnedLab(VagrantProject(get_lab_directory(lab_name) / "vagrant"), lab_name, messages.append)
+        )
     except MissingProgramError:
         return False  # without virsh, nothing can have been created
     except HostCommandError as error:
         raise SweepError(error.what, where="libvirt", fix="check that libvirtd runs, then sweep again") from error
-    return NotCleanedUpMessage("\n  ".join(messages)) if messages else any(results)
+    return NotCleanedUpMessage("\n  ".join(messages)) if messages else was_removed
