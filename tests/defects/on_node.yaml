@@ -243,7 +243,7 @@
   subtle: true
 - name: two workers of one machine are taken for one
   file: on_node/starting/preflight.py
-  find: "if node_names and not any(matches_node_name(name, spec) for name in node_names):"
+  find: 'if node_names and spec["name"] not in node_names:'
   put: "if len(node_names) > 1:"
   harm: A machine that is configured twice counts as two workers that run, and the stop of one ends the other.
   caught_by: command-line / Two Workers On One Host Cannot Share A Temp Dir

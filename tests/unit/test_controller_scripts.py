@@ -35,7 +35,7 @@ def run(
     **settings: str,
 ) -> tuple[int, list[str]]:
     """Run a script of a project that has only these programs besides the system's: its status, and what they logged."""
-    place, own, log = project / "provision" / "controller", project / "programs", project / "log"
+    own, log = project / "programs", project / "log"
     for directory in ("provision/controller", "scripts"):
         shutil.copytree(ROOT / directory, project / directory, symlinks=True)
     own.mkdir()
@@ -47,7 +47,7 @@ def run(
         (own / name).write_text(text)
         (own / name).chmod(0o755)
     environment = {"PATH": f"{own}:{system}", "LOG": str(log), "SAGE_LAB_PROVIDER": "container", **settings}
-    ended = subprocess.run([place / script, *arguments], env=environment, check=False, timeout=60)
+    ended = subprocess.run([project / script, *arguments], env=environment, check=False, timeout=60)
     return ended.returncode, log.read_text().splitlines()
 
 
@@ -56,7 +56,7 @@ def test_a_lab_that_is_somebody_s_outlives_a_run_that_it_refuses(
     tmp_path: Path, up: str, status: int, swept: bool
 ) -> None:
     programs = {"sage-lab": f'{LOGS}[ "$1" != up ] || {up or "true"}\n', "sage-test": LOGS, "python": PYTHON}
-    ended, calls = run(tmp_path, programs, "acceptance.sh", "name")
+    ended, calls = run(tmp_path, programs, "scripts/acceptance.sh", "name")
     assert ended == status
     assert ("sage-lab sweep" in calls) is swept
 
@@ -66,7 +66,7 @@ def test_a_lab_that_is_somebody_s_outlives_a_run_that_it_refuses(
 )
 def test_keep_lab_means_to_the_script_what_it_means_to_suites(tmp_path, keep, status, swept):
     programs = {"sage-lab": LOGS, "sage-test": f"#!/bin/sh\nexit {status}\n", "python": PYTHON}
-    ended, calls = run(tmp_path, programs, "acceptance.sh", "name", KEEP_LAB=keep)
+    ended, calls = run(tmp_path, programs, "scripts/acceptance.sh", "name", KEEP_LAB=keep)
     assert (ended, "sage-lab sweep" in calls) == (status, swept)
 
 
@@ -80,7 +80,7 @@ def test_an_environment_without_pip_is_completed(tmp_path: Path, installed: str)
     python.chmod(0o755)
     programs = dict.fromkeys(INSTALLED, "#!/bin/sh\n")
     programs["python3"] = f'{LOGS}[ "$2" != venv ] || touch {tmp_path}/pip\n'
-    ended, calls = run(tmp_path, programs, "install.sh")
+    ended, calls = run(tmp_path, programs, "provision/controller/install.sh")
     assert ended == 0
     assert "python3 -m venv .venv" in calls
     assert any(" install " in call and "--constraint constraints.txt" in call for call in calls)
@@ -93,7 +93,7 @@ def test_without_apt_the_missing_packages_are_named_and_the_rest_goes_on(
     complete_environment(tmp_path)
     needed = ("bash", "cat", "cut", "dirname", "sha256sum")
     programs = {name: f'#!/bin/sh\nexec {shutil.which(name)} "$@"\n' for name in needed}
-    ended, _ = run(tmp_path, {**programs, "python3": LOGS}, "install.sh", system="/nowhere")
+    ended, _ = run(tmp_path, {**programs, "python3": LOGS}, "provision/controller/install.sh", system="/nowhere")
     said = capfd.readouterr().err
     assert ended == 0, said
     assert "openssh-client" in said
@@ -114,7 +114,7 @@ def test_the_job_s_page_has_every_layer_and_its_log_the_annotations(
     (binaries / "rebot").write_text(LOGS)
     for program in binaries.iterdir():
         program.chmod(0o755)
-    ended, _ = run(tmp_path, {}, "summary.sh", "results", GITHUB_STEP_SUMMARY=str(page))
+    ended, _ = run(tmp_path, {}, "scripts/summary.sh", "results", GITHUB_STEP_SUMMARY=str(page))
     assert ended == 0
     assert page.read_text() == "```\nlayer  result\nunit   FAILED\n```\n\n## Robot: passed\n"
     assert "::error file=a.robot::lost" in capfd.readouterr().out
@@ -129,7 +129,7 @@ def test_the_reason_for_an_unreadable_result_is_no_markup_on_the_job_s_page(tmp_
     (binaries / "rebot").write_text(LOGS)
     for program in binaries.iterdir():
         program.chmod(0o755)
-    run(tmp_path, {}, "summary.sh", "results", GITHUB_STEP_SUMMARY=str(tmp_path / "page.md"))
+    run(tmp_path, {}, "scripts/summary.sh", "results", GITHUB_STEP_SUMMARY=str(tmp_path / "page.md"))
     assert (tmp_path / "page.md").read_text() == "    Incompatible <b>root</b>\n"
 
 
@@ -142,7 +142,7 @@ def test_where_debian_s_keys_are_missing_so_is_what_makes_mmdebstrap_use_them(
     # The script looks for the keys with compgen.
     bash = shutil.which("bash")
     programs["bash"] = f'#!{bash}\ncompgen() {{ false; }}\nexport -f compgen\nexec {bash} "$@"\n'
-    ended, _ = run(tmp_path, {**programs, "python3": LOGS}, "install.sh", "uml", system="/nowhere")
+    ended, _ = run(tmp_path, {**programs, "python3": LOGS}, "provision/controller/install.sh", "uml", system="/nowhere")
     said = capfd.readouterr().err
     assert ended == 1, said
     assert "debian-archive-keyring distro-info-data gpg" in said

@@ -6,11 +6,10 @@ import os
 import re
 import socket
 from contextlib import suppress
-from copy import copy
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, TypeVar, cast
 
 from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import Kind
@@ -43,12 +42,9 @@ def migrate_event_name(name: str) -> str:
 
 def migrate_holder(holder: HolderT) -> HolderT:
     """Return the holder of a lock or lease with its operation's kind. Releases before 0.3.0 recorded only a label."""
-    migrated, label = copy(holder), holder["operation"]
-    if label == "supervise as a service":
-        migrated.setdefault("kind", Kind.SERVICE)
-    else:
-        migrated.setdefault("kind", Kind.REPAIR if label.startswith("repair ") else Kind.OTHER)
-    return migrated
+    label = holder["operation"]
+    kind = Kind.REPAIR if label.startswith("repair ") else Kind.OTHER
+    return cast(HolderT, {"kind": Kind.SERVICE if label == "supervise as a service" else kind, **holder})
 
 
 def parse_pid_only_lock(text: str, lock_file_stat: os.stat_result) -> LockHolder | None:

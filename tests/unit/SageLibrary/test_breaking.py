@@ -17,7 +17,6 @@ from sage_lab.faults import FaultKind
 from SageLibrary import SageLibrary
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.chinese import Chinese
-from SageLibrary.chinese.words import load_translations
 from SageLibrary.tags import INJECTS_FAULT_TAG, LEAVES_FAULT_ACTIVE_TAG, extract_fault_names
 
 ROOT = Path(__file__).parents[3]
@@ -83,9 +82,9 @@ def test_a_fault_is_named_by_a_tag_or_by_an_argument() -> None:
 
 def test_the_chinese_keywords_have_the_same_tags() -> None:
     chinese = Chinese()
-    names = set(chinese.get_keyword_names()) - set(load_translations().former_keywords)
+    names = chinese.get_keyword_names()
     tags = sorted(tuple(chinese.get_keyword_tags(name)) for name in names)
-    assert tags == sorted(tuple(method.robot_tags) for method in set(LIBRARY.keywords.values()))  # without aliases
+    assert tags == sorted(tuple(method.robot_tags) for method in LIBRARY.keywords.values())
 
 
 @pytest.mark.parametrize("path", RESOURCES, ids=lambda path: str(path.relative_to(ROOT)))

@@ -86,7 +86,7 @@ GOOD = [
     "Adding A Worker Should Update The Config    workers_ssh_hosts: a    b    workers_ssh_hosts: a,b:22",
     "Removing A Worker Should Update The Config    workers_ssh_hosts: a,b    b    workers_ssh_hosts: a",
     "Concurrent Config File Edits Should All Be Saved    5",
-    "Writers At Once Should Lose Nothing    5",  # an alias
+    "Concurrent Config File Edits Should All Be Saved    5",  # an alias
 ]
 
 

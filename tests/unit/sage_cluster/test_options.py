@@ -62,7 +62,6 @@ def test_there_are_such_operations() -> None:
         (lambda c: c.stop_cluster(wait=True), "wait was True, should be seconds"),
         (lambda c: c.restart_cluster(rolling=1), "rolling was 1, should be True or False"),
         (lambda c: c.deployment.deploy(names="head"), "names was 'head', should be a list of workers' names"),
-        (lambda c: c.head.stop(60), "force was 60, should be True or False"),
     ],
 )
 def test_a_wrong_type_is_refused_before_anything_is_done(

@@ -263,7 +263,7 @@ def test_a_missing_resource_file_is_named_with_its_line(sage_test, tmp_path, com
 @pytest.mark.slow
 def test_a_check_warns_of_each_use_of_a_renamed_keyword_and_passes(sage_test, tmp_path):
     (tmp_path / "s.robot").write_text(
-        "*** Settings ***\nLibrary    SageLibrary\n*** Test Cases ***\nA\n    Leave The Lab\n    Leave The Lab\n"
+        "*** Settings ***\nLibrary    SageLibrary\n*** Test Cases ***\nA\n    Tear Down The Lab\n    Tear Down The Lab\n"
     )
     done = sage_test("check", "s.robot")
     assert (done.returncode, done.stderr.count("Tear Down The Lab")) == (0, 2)

@@ -315,7 +315,7 @@ class VagrantProvider(Provider):
 
         environment = {
             "SAGE_LAB": self.lab,
-            "SAGE_TOPOLOGY": str(self.directory / "topology.yaml"),
+            "SAGE_LAB_TOPOLOGY": str(self.directory / "topology.yaml"),
             "SAGE_ACCELERATION": self._saved_settings["driver"],
             "SAGE_PYTHON": sys.executable,
             "SAGE_CONSOLE": str(self.directory / _CONSOLE_DIRECTORY_NAME),

@@ -8,7 +8,8 @@ import pytest
 from robot import running
 from robot.utils import timestr_to_secs
 
-from SageLibrary.keywords.own_job import LONGEST, PATIENCE_SECONDS, problem_of
+from SageLibrary.application.jobs.survival import LONGEST, PATIENCE_SECONDS
+from SageLibrary.application.spec.job import problem_of
 from SageLibrary.work.driver import ProgramResult
 
 TRACE = """Traceback (most recent call last):
