@@ -13,7 +13,7 @@ NO_START = "Parent suite setup failed:\nApplicationError: it did not start:\nKey
 
 
 def page_of(message, tmp_path):
-    stored = Run.read(get_bundled_path("tests/releases/91d74fc/stored/results"))
+    stored = Run.read(get_bundled_path("tests/releases/91d74fc/results"))
     test = replace(
         stored.tests[0], name="Job Survives A Frozen Worker", outcome=Outcome.FAILED, message=message, figures=[]
     )

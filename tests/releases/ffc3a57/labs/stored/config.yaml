@@ -1,0 +1,37 @@
+head:
+  host: head
+  dashboard_host: 0.0.0.0
+  ray_command: /ENVIRONMENT/bin/ray
+  python_path: /ENVIRONMENT/bin/python
+  temp_dir: /tmp/ray/a b
+  num_cpus: 1
+  object_store_memory: 80000000
+  head_port: 7575
+  dashboard_port: 8219
+  ray_client_server_port: 8398
+  log_dir: ~/.sage/logs/A+b=c,d@e~f
+  ray_args:
+  - --metrics-export-port=9123
+worker:
+  temp_dir: /tmp/ray/A+b=c,d@e~f
+  num_cpus: 1
+  object_store_memory: 87947046
+ssh:
+  user: sage
+  key_path: /STORED/labs/stored/keys/sage
+  known_hosts: /STORED/labs/stored/known_hosts
+  connect_timeout: 3
+  workers:
+  - host: worker-1
+  - host: worker-2
+  command_timeout: 3.0
+remote:
+  ray_command: /ENVIRONMENT/bin/ray
+  python_path: /ENVIRONMENT/bin/python
+cluster:
+  start_concurrency: 3
+  keepalive: 10
+format_version: 3
+recovery:
+  enabled: true
+  stable_after: 2
