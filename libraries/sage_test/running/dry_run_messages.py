@@ -9,7 +9,7 @@ from robot import result
 
 
 class MessagePrinter:
-    """A Robot listener that prints each error or warning once, such as a failed import or a renamed keyword."""
+    """A Robot listener that prints each error or warning once, such as a failed import."""
 
     ROBOT_LISTENER_API_VERSION = 3
 

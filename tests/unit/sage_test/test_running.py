@@ -261,13 +261,13 @@ def test_a_missing_resource_file_is_named_with_its_line(sage_test, tmp_path, com
 
 
 @pytest.mark.slow
-def test_a_check_warns_of_each_use_of_a_renamed_keyword_and_passes(sage_test, tmp_path):
+def test_a_check_names_each_use_of_a_former_keyword_name(sage_test, tmp_path):
     (tmp_path / "s.robot").write_text(
-        "*** Settings ***\nLibrary    SageLibrary\n*** Test Cases ***\nA\n    Tear Down The Lab\n    Tear Down The Lab\n"
+        "*** Settings ***\nLibrary    SageLibrary\n*** Test Cases ***\nA\n    Leave The Lab\nB\n    Unplug    head\n"
     )
     done = sage_test("check", "s.robot")
-    assert (done.returncode, done.stderr.count("Tear Down The Lab")) == (0, 2)
-    assert ("s.robot:5)" in done.stderr, "s.robot:6)" in done.stderr) == (True, True)
+    assert done.returncode == 1
+    assert all(text in done.stdout for text in ("s.robot:5", "'Leave The Lab'", "s.robot:7", "'Unplug'")), done.stdout
 
 
 @pytest.mark.slow
