@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from sage_cluster import ClusterStatus, OperationResult
 from sage_cluster.coordination.membership import Membership
-from SageLibrary.managers.choice import read_last_events
 from SageLibrary.observers.operation_check import (
     find_journal_mismatches,
     find_local_state_mismatches,
@@ -91,7 +90,7 @@ class OperationVerifier:
         if self._operation_start_time and hasattr(self._context.cluster, "operations"):
             events = [
                 entry
-                for entry in read_last_events(self._context.operations, MAX_JOURNAL_EVENTS_TO_READ)
+                for entry in self._context.operations.journal.last(MAX_JOURNAL_EVENTS_TO_READ)
                 if entry["monotonic"] >= self._snapshot_time
             ]
             if any(event["event"] in EXTERNAL_CHANGE_EVENT_KINDS for event in events):

@@ -13,8 +13,6 @@ from typing import Any, cast
 from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
 from sage_cluster import ClusterManager, ConfigManager
-from sage_cluster.operations.journal import JournalEvent
-from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.progress import ProgressCallback
 from SageLibrary.managers.by_command import CommandBasedManager, ManagersError
 
@@ -104,13 +102,3 @@ def _require_methods(manager: object, class_name: str, method_names: tuple[str, 
             f"{get_selected_manager()}: its {class_name} has no {', '.join(missing_methods)}; see "
             "docs/commands.md#a-python-module"
         )
-
-
-def read_last_events(operations: OperationRunner, count: int) -> list[JournalEvent]:
-    """Return the last ``count`` events from the cluster's journal.
-
-    The events normally come from ``operations.journal.last(count)``. Cluster managers written for this project's first
-    release offer ``operations.journal(count)`` instead. Both forms are supported.
-    """
-    events: list[JournalEvent] = getattr(operations.journal, "last", operations.journal)(count)  # type: ignore[assignment]
-    return events

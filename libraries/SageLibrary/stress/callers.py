@@ -14,7 +14,6 @@ from pathlib import Path
 
 from sage_cluster import ClusterManager
 from sage_cluster.operations.operations import OperationRunner
-from SageLibrary.managers.choice import read_last_events
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.performer import run_cluster_operation
 
@@ -94,7 +93,7 @@ class ConcurrentRound:
         successful_operations = {
             result.pid_and_operation_name: result.operation for result in results if result.success
         }
-        for event in read_last_events(operation_runner, MAX_JOURNAL_EVENTS_TO_READ):
+        for event in operation_runner.journal.last(MAX_JOURNAL_EVENTS_TO_READ):
             if event["event"] == "end" and (
                 operation := successful_operations.pop((event["pid"], event["operation"]), None)
             ):
