@@ -11,6 +11,7 @@ from sage_results.recording.text import to_single_line
 LAB_METADATA_KEY = "Lab"
 NOT_CHECKED_METADATA_KEY = "Not Checked"
 """The key for the reasons why steps checked nothing, one per line."""
+ROWS_NOT_RUN_METADATA_KEY = "Rows Not Run"
 
 
 def read_not_checked(item: result.TestCase | result.TestSuite) -> tuple[str, ...]:
@@ -32,3 +33,14 @@ def describe_not_checked(names_and_reasons: Iterable[tuple[str, Iterable[str]]])
         for reason in reasons:
             names_by_reason.setdefault(reason, []).append(name)
     return [f"{reason} (in {'; '.join(names)})" for reason, names in names_by_reason.items()]
+
+
+def add_row_not_run(test: result.TestCase, row: str, reason: str) -> None:
+    """Record that a row of a table was not run. ``row`` has its place and cells."""
+    earlier = test.metadata.get(ROWS_NOT_RUN_METADATA_KEY, "").splitlines()
+    test.metadata[ROWS_NOT_RUN_METADATA_KEY] = "\n".join([*earlier, to_single_line(f"{row}: {reason}")])
+
+
+def read_rows_not_run(test: result.TestCase) -> tuple[str, ...]:
+    """Return a line for each row of a table that was not run, with the reason."""
+    return tuple(test.metadata.get(ROWS_NOT_RUN_METADATA_KEY, "").splitlines())
