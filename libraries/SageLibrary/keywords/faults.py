@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from dataclasses import dataclass
 from datetime import timedelta
 
 from robot.api import logger
@@ -64,6 +65,15 @@ processes first, so that none can start a new one. Processes that have already e
 """
 
 
+@dataclass(frozen=True)
+class _Repair:
+    node: str
+    action: str
+
+    def __str__(self) -> str:
+        return f"{self.node}: {self.action}"
+
+
 class FaultKeywords(Component):
     """Fault injection.
 
@@ -109,11 +119,7 @@ class FaultKeywords(Component):
             return
         if not repair_decisions:
             raise AssertionError(f"the repairs decided after '{kind.value}' were none, should be at least one")
-        repaired_nodes = {
-            node
-            for node, _, action in (decision.partition(": ") for decision in repair_decisions)
-            if action != "dashboard"
-        }
+        repaired_nodes = {repair.node for repair in repair_decisions if repair.action != "dashboard"}
         if nodes_with_old_raylet := [
             node for node in sorted(repaired_nodes) if raylets_after[node] == raylets_before[node]
         ]:
@@ -121,7 +127,7 @@ class FaultKeywords(Component):
                 f"the nodes whose repair started no raylet were {format_for_message(nodes_with_old_raylet)}, "
                 "should be none"
             )
-        self._check_task(restarted_nodes | {decision.partition(": ")[0] for decision in repair_decisions})
+        self._check_task(restarted_nodes | {repair.node for repair in repair_decisions})
 
     @keyword(tags=[CHECK_TAG])
     def repaired_node_should_run_a_task(self, *nodes: NodeName) -> None:
@@ -343,15 +349,16 @@ class FaultKeywords(Component):
         recovery_timeout: timedelta,
         options: FaultOptions,
         expected_alarm_reason: str = "",
-    ) -> list[str]:
+    ) -> list[_Repair]:
         """Inject a fault, wait until it is detected, remove it, and wait until the cluster recovers.
 
-        Return the supervisor's repair decisions as "node: action" strings. If there is no supervisor, detection is not
-        checked, and the names of the restarted nodes are returned.
+        Return the supervisor's repair decisions. If there is no supervisor, detection is not checked, and each
+        restarted node counts as a repair.
         """
         duration = timedelta(seconds=scale_seconds(duration))  # the managers' timeouts are scaled by the same factor
         if not self.context.is_supervised:
-            return self._inject_fault_without_supervisor(kind, target, duration, recovery_timeout, options)
+            restarted = self._inject_fault_without_supervisor(kind, target, duration, recovery_timeout, options)
+            return [_Repair(node, "start") for node in restarted]
         await_all_reported_running(self.context)
         fault = notify_observers_and_inject(self.context, kind, target, duration, options)
         start_time = min(fault.injected_at.values())
@@ -371,7 +378,7 @@ class FaultKeywords(Component):
             f"'{kind.value}' on {', '.join(fault.targets)}: noticed after {first_alarm_time - start_time:.2f} s, "
             f"everything ran {time.monotonic() - fault_end_time:.1f} s after {'its end' if duration else 'it'}"
         )
-        return [f"{event['node']}: {event['action']}" for event in self.events("decided", since=start_time)]
+        return [_Repair(event["node"], event["action"]) for event in self.events("decided", since=start_time)]
 
     def _check_incidents_reported(self, kind: FaultKind, start_time: float) -> None:
         """Check that the cluster status has a new incident for each node seen unhealthy since ``start_time``."""
