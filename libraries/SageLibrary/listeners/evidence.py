@@ -17,9 +17,9 @@ from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import SageError
 from sage_lab import Lab
-from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
+from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY
 from sage_results.recording.invocation import Invocation
-from sage_results.recording.metadata import LAB_METADATA_KEY, read_not_checked
+from sage_results.recording.metadata import LAB_METADATA_KEY, read_not_checked, read_rows_not_run
 from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
 from sage_results.recording.row_result import read_rows
 from sage_results.recording.rows import format_row_label
@@ -30,7 +30,7 @@ from sage_results.report.failures import RAY_LOGS_FILE_NAME, get_evidence_path, 
 from sage_results.report.lanes import render_timeline
 from sage_results.report.moments import LogMessage, read_evidence_log_messages
 from sage_results.report.page import REPORT_FILE_NAME as RUN_PAGE
-from SageLibrary.invocation import describe_invocation, find_rerun_output
+from SageLibrary.invocation import describe_invocation
 from SageLibrary.listeners.recorder import RunRecorder
 from SageLibrary.observers.evidence import (
     EventLogPaths,
@@ -52,11 +52,9 @@ class EvidenceListener:
         self._context = context
         self._recorder = recorder
         self._started_with_lab = False
-        self._results_directory: Path | None = None
         self._suite_start_times: dict[str, float] = {}
         self._last_test: running.TestCase | None = None
         self._is_retry = False
-        self._earlier_directory: Path | None = None
 
     def start_suite(self, _: running.TestSuite, result: result.TestSuite) -> None:
         """Record the time at which the suite's setup starts."""
@@ -76,13 +74,10 @@ class EvidenceListener:
         """
         if BuiltIn().dry_run_active:
             return
-        self._results_directory = self._context.get_results_directory()
-        is_own_rerun = baseline.get_run_directory(self._results_directory) != self._results_directory
-        if (earlier_output := find_rerun_output()) and not is_own_rerun:  # which merges its attempts itself
-            self._earlier_directory = earlier_output.parent
+        results_directory = self._context.get_results_directory()
         # Evidence from an earlier run in the same directory would be mistaken for this run's.
-        if not (result.passed and (self._is_retry or self._earlier_directory)):  # it explains a flaky test
-            shutil.rmtree(self._results_directory / get_evidence_path(result.full_name), ignore_errors=True)
+        if not (result.passed and (self._is_retry or self._recorder.earlier_run)):  # it explains a flaky test
+            shutil.rmtree(results_directory / get_evidence_path(result.full_name), ignore_errors=True)
         lab = self._context.lab if self._started_with_lab and self._context.has_lab else None
         event_log_paths = EventLogPaths.for_lab(lab.config_path, lab.directory) if lab else None
         recorded_test = self._record_test(
@@ -107,13 +102,13 @@ class EvidenceListener:
         if recorded_test.outcome in UNSUCCESSFUL_OUTCOMES and not TEST_NOT_RUN_PATTERN.match(result.message):
             self._context.failures.append(result.message)
             self._write_evidence_bundle(
-                lab, self._results_directory / get_evidence_path(result.full_name), recorded_test, result
+                lab, results_directory / get_evidence_path(result.full_name), recorded_test, result
             )
         elif result.passed:
             with TemporaryDirectory() as directory:
                 collect(lab, Path(directory), recorded_test.recording.begin, [RAY_LOGS_FILE_NAME])
                 baseline.save_baseline(
-                    self._results_directory,
+                    results_directory,
                     result.full_name,
                     _collect_log_messages(lab, Path(directory), recorded_test.recording.begin),
                 )
@@ -123,29 +118,15 @@ class EvidenceListener:
 
         Robot does not call library listeners for those tests, so they would otherwise be missing.
         """
-        self._update_run_metadata(result)
         if BuiltIn().dry_run_active or not (result.has_setup and result.setup.failed):
             return
-        self._results_directory = self._context.get_results_directory()
+        results_directory = self._context.get_results_directory()
         planned_by_id = {test.id: test for test in data.all_tests}
         for test in (test for child_suite in result.suites for test in child_suite.all_tests):
-            shutil.rmtree(self._results_directory / get_evidence_path(test.full_name), ignore_errors=True)
+            shutil.rmtree(results_directory / get_evidence_path(test.full_name), ignore_errors=True)
             self._recorder.start_test(test.name, test.parent.full_name)
             planned = planned_by_id.get(test.id)
             self._record_test(test.name, test, None, describe_invocation(planned) if planned else Invocation())
-
-    def _update_run_metadata(self, suite: result.TestSuite) -> None:
-        """Copy the start time, duration and application name of the top-level suite into the run's record.
-
-        The duration includes all setups and teardowns, so that it matches the time shown on the console.
-        """
-        while suite.parent is not None:
-            suite = suite.parent
-        if (run := self._recorder.run) and suite.start_time:
-            run.time = suite.start_time.astimezone(UTC).isoformat(timespec="seconds")
-            run.lasted = time.time() - suite.start_time.timestamp()
-            keys = (APPLICATION_NAME_METADATA_KEY, *CAVEAT_METADATA_KEYS)
-            run.about.update({key: suite.metadata[key] for key in keys if key in suite.metadata})
 
     def _record_test(
         self,
@@ -168,6 +149,7 @@ class EvidenceListener:
             step=failed_step,
             tags=tuple(test.tags),
             rows=read_rows(test),
+            rows_not_run=read_rows_not_run(test),
             invocation=invocation,
             not_checked=read_not_checked(test),
             lab_environment=self._context.lab_environment,
@@ -203,12 +185,6 @@ class EvidenceListener:
             report_path=run_report_path,
         )
         result.message += f"{EVIDENCE_PATH_PREFIX} {directory}"
-
-    def close(self) -> None:
-        """Write the run's report page when the run ends."""
-        directory = self._results_directory
-        if directory and (report_path := self._recorder.write_report(directory, self._earlier_directory)):
-            logger.console(f"Run:     {report_path}")
 
 
 def _describe_failed_step(test: running.TestCase, result: result.TestCase) -> str:

@@ -2,27 +2,35 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TypedDict
 
+from robot import result
 from typing_extensions import Unpack
 
 from sage_results.recording.about import collect_run_metadata
+from sage_results.recording.files import replace_text
+from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
 from sage_results.recording.invocation import Invocation
 from sage_results.recording.metadata import LAB_METADATA_KEY
 from sage_results.recording.retries import RETRY_SKIP_SUFFIX
 from sage_results.recording.row_result import RowResult
-from sage_results.recording.run import RecordedTest, Run
+from sage_results.recording.run import RECORDINGS_FILE_NAME, RecordedTest, Run
+from sage_results.recording.text import to_xml_characters
 from sage_results.recording.verdict import Outcome, determine_test_outcome
 from sage_results.report.merged import (
-    PARALLEL_RESULTS_NAME,
     add_attempt,
+    add_robot_results,
     merge_with_earlier_run,
-    write_report_of_finished_processes,
+    read_earlier_run,
+    write_report_of_processes,
 )
-from sage_results.report.page import save_run_and_write_report
+from sage_results.report.outputs import PARALLEL_RESULTS_NAME
+from sage_results.report.page import REPORT_FILE_NAME, render_report, save_run_and_write_report
 from SageLibrary.observers.evidence import EventLogPaths
 from SageLibrary.observers.timeline import Timeline
 
@@ -38,6 +46,7 @@ class OptionalTestFields(TypedDict, total=False):
     not_checked: tuple[str, ...]
     lab_environment: dict[str, str]
     rows: tuple[RowResult, ...]
+    rows_not_run: tuple[str, ...]
     invocation: Invocation
 
 
@@ -47,6 +56,17 @@ class RunRecorder:
     def __init__(self, timeline: Timeline) -> None:
         self._timeline = timeline
         self.run: Run | None = None
+        self.earlier_run: Run | None = None
+        """The run whose failed tests this one repeats by --rerunfailed."""
+        self._root: result.TestSuite | None = None
+
+    def begin_run(self, root: result.TestSuite, directory: Path, earlier_directory: Path | None) -> None:
+        """Remove the last run's page and data from ``directory``, after reading the run that this one repeats."""
+        self._root = root
+        start_timestamp = root.start_time.astimezone(UTC).isoformat(timespec="seconds")
+        self.run = self.run or Run(root.name, start_timestamp, about=collect_run_metadata())
+        self.earlier_run = read_earlier_run(earlier_directory, directory) if earlier_directory else None
+        _remove_report(directory)
 
     def start_test(self, name: str, suite: str) -> None:
         """Start recording a test. ``suite`` is the full name of the test's suite.
@@ -107,18 +127,49 @@ class RunRecorder:
             self.run.tests.append(test)
         return test
 
-    def write_report(self, directory: Path, earlier_directory: Path | None = None) -> Path | None:
-        """Write run.html and its data files into ``directory``.
+    def write_interim_report(self, directory: Path, results: Sequence[result.TestCase]) -> None:
+        """Write the page and data files of a run that has not ended. The history is not changed."""
+        if run := self._complete_run(results):
+            run.write(directory / RECORDINGS_FILE_NAME)
+            run.tests = [replace(test, log="") for test in run.tests]  # there is no log.html yet
+            replace_text(directory / REPORT_FILE_NAME, render_report(run, [], directory))
+            _update_parallel_report(directory)
 
-        Return the path of run.html, or None if no test was recorded. If this run repeats the failed tests of the one in
-        ``earlier_directory``, the page shows both. A process of pabot also updates the page of the whole run.
+    def write_report(self, directory: Path, results: Sequence[result.TestCase] = ()) -> Path | None:
+        """Write run.html and its data files into ``directory``, with Robot's ``results`` where the records differ.
+
+        Return the path of run.html, or None if there was no test. If this run repeats the failed tests of an earlier
+        one, the page shows both. A process of pabot also updates the page of the whole run.
         """
-        if self.run is None or not self.run.tests:
+        if self.run:
+            self.run.add_ray_detection_times(self._timeline.ray)
+            self.run.measures = self._timeline.durations_by_name
+        run = self._complete_run(results)
+        if run is None or not run.tests:
+            _remove_report(directory)
             return None
-        self.run.add_ray_detection_times(self._timeline.ray)
-        self.run.measures = self._timeline.durations_by_name
-        run = merge_with_earlier_run(self.run, directory, earlier_directory) if earlier_directory else self.run
         path = save_run_and_write_report(run, directory)
-        if directory.parent.name == PARALLEL_RESULTS_NAME:
-            write_report_of_finished_processes(directory.parent.parent, directory.parent.glob("*/"))
+        _update_parallel_report(directory)
         return path
+
+    def _complete_run(self, results: Sequence[result.TestCase]) -> Run | None:
+        if self.run is None:
+            return None
+        run = add_robot_results(self.run, results)
+        run.tests = [replace(test, message=to_xml_characters(test.message)) for test in run.tests]
+        if self._root:  # the duration includes setups and teardowns, as on the console
+            run.lasted = time.time() - self._root.start_time.timestamp()
+            keys = (APPLICATION_NAME_METADATA_KEY, *CAVEAT_METADATA_KEYS)
+            run.about.update({key: self._root.metadata[key] for key in keys if key in self._root.metadata})
+        return merge_with_earlier_run(run, self.earlier_run) if self.earlier_run else run
+
+
+def _remove_report(directory: Path) -> None:
+    (directory / REPORT_FILE_NAME).unlink(missing_ok=True)
+    Run.remove(directory)
+
+
+def _update_parallel_report(directory: Path) -> None:
+    for parent in directory.parents[:2]:  # with argument files, pabot adds a level
+        if parent.name == PARALLEL_RESULTS_NAME:
+            write_report_of_processes(parent.parent)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from robot import result
 
@@ -44,3 +44,15 @@ def add_row_not_run(test: result.TestCase, row: str, reason: str) -> None:
 def read_rows_not_run(test: result.TestCase) -> tuple[str, ...]:
     """Return a line for each row of a table that was not run, with the reason."""
     return tuple(test.metadata.get(ROWS_NOT_RUN_METADATA_KEY, "").splitlines())
+
+
+def describe_not_run(name: str, skip_reason: str | None, rows: Sequence[str]) -> list[str]:
+    """Return a line for each row of a test that was not run, or else for the test if it was skipped."""
+    if rows or skip_reason is None:
+        return [f"{name}: {row}" for row in rows]
+    return [f"{name}: {to_single_line(skip_reason) or 'no reason was given'}"]
+
+
+def format_row_count(count: int) -> str:
+    """Return the text that follows a run's counts of tests, such as ", 2 rows not run"."""
+    return f", {count} {'row' if count == 1 else 'rows'} not run" if count else ""

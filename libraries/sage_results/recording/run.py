@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from functools import cache
 from pathlib import Path
 from statistics import median
 from typing import Any
@@ -13,6 +14,7 @@ from pydantic import TypeAdapter
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_results.recording.figures import FaultTimings, measure_fault_timings, measure_ray_detection_time
+from sage_results.recording.files import replace_text
 from sage_results.recording.invocation import Invocation
 from sage_results.recording.metadata import LAB_METADATA_KEY
 from sage_results.recording.migration import migrate_recordings
@@ -28,6 +30,10 @@ RUN_FILE_NAME = "run.json"
 The file allows one report to be rebuilt from several reruns or parallel suites.
 """
 EVIDENCE_PATH_PREFIX = "\n\nEvidence of every node:"
+
+
+class NewerRunError(ValueError):
+    """Raised when a newer release has written a run's files."""
 
 
 @dataclass(frozen=True)
@@ -62,6 +68,8 @@ class RecordedTest:
     """The environment variables that select the kind of lab that the test ran on."""
     rows: tuple[RowResult, ...] = ()
     invocation: Invocation = field(default_factory=Invocation)
+    rows_not_run: tuple[str, ...] = ()
+    """The rows of a table that were not run, each with the reason."""
 
     @classmethod
     def from_recording(
@@ -169,10 +177,16 @@ class Run:
             "measures": self.measures,
             "results": [_test_as_dict(test) for test in self.tests],
         }
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(json.dumps(content, indent=1) + "\n", encoding="utf-8")
-        serialized_run = {**FORMAT_VERSION_ENTRY, **TypeAdapter(Run).dump_python(self, mode="json")}
-        path.with_name(RUN_FILE_NAME).write_text(json.dumps(serialized_run), encoding="utf-8")
+        replace_text(path, json.dumps(content, indent=1) + "\n")
+        serialized_run = {**FORMAT_VERSION_ENTRY, **_get_adapter().dump_python(self, mode="json")}
+        replace_text(path.with_name(RUN_FILE_NAME), json.dumps(serialized_run))
+
+    @staticmethod
+    def remove(directory: Path) -> None:
+        """Delete the run that is saved in ``directory``. Raises NewerRunError if a newer release wrote it."""
+        _reject_newer_format(directory / RECORDINGS_FILE_NAME, _try_read_json(directory / RECORDINGS_FILE_NAME))
+        for name in (RECORDINGS_FILE_NAME, RUN_FILE_NAME):
+            (directory / name).unlink(missing_ok=True)
 
     @staticmethod
     def read(directory: Path) -> Run:
@@ -182,12 +196,17 @@ class Run:
         """
         has_run_file = (directory / RUN_FILE_NAME).exists()
         path = directory / (RUN_FILE_NAME if has_run_file else RECORDINGS_FILE_NAME)
-        content = json.loads(path.read_bytes())
+        content = _try_read_json(path)
         _reject_newer_format(path, content)
         try:
-            return TypeAdapter(Run).validate_python(content if has_run_file else migrate_recordings(content))
-        except (KeyError, TypeError) as error:
-            raise ValueError(f"{path} is not a complete recording of a run: {error!r}") from error
+            return _get_adapter().validate_python(content if has_run_file else migrate_recordings(content))
+        except (KeyError, TypeError, ValueError) as error:
+            raise ValueError(f"{path} is not a complete recording of a run; run the suites again") from error
+
+
+@cache
+def _get_adapter() -> TypeAdapter[Run]:
+    return TypeAdapter(Run)
 
 
 def _try_read_json(path: Path) -> object:
@@ -199,7 +218,7 @@ def _try_read_json(path: Path) -> object:
 
 def _reject_newer_format(path: Path, content: object) -> None:
     if format_problem := describe_unsupported_format(content):
-        raise ValueError(f"{path}: {format_problem}\n  -> {UPGRADE_ADVICE}")
+        raise NewerRunError(f"{path}: {format_problem}\n  -> {UPGRADE_ADVICE}")
 
 
 def _test_as_dict(test: RecordedTest) -> dict[str, Any]:

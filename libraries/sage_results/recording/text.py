@@ -21,12 +21,27 @@ def to_plain_text_lines(text: str) -> list[str]:
     """
     lines = ESCAPE_SEQUENCE_PATTERN.sub("", text).split("\n")
     visible_lines = (line.rstrip("\r").rpartition("\r")[2] for line in lines)
-    return [
-        UNENCODABLE_CHARACTER_PATTERN.sub("\N{REPLACEMENT CHARACTER}", CONTROL_CHARACTER_PATTERN.sub("", line)).rstrip()
-        for line in visible_lines
-    ]
+    return [to_xml_characters(line).rstrip() for line in visible_lines]
 
 
 def to_single_line(text: str) -> str:
     """Collapse text into a single line, removing escape sequences, control characters and repeated whitespace."""
     return " ".join(" ".join(to_plain_text_lines(" ".join(text.split()))).split())
+
+
+def to_xml_characters(text: str) -> str:
+    """Remove the control characters that XML forbids, and replace those that UTF-8 cannot hold."""
+    return UNENCODABLE_CHARACTER_PATTERN.sub("\N{REPLACEMENT CHARACTER}", CONTROL_CHARACTER_PATTERN.sub("", text))
+
+
+def to_console_text(text: str) -> str:
+    """Return text that neither a terminal nor GitHub Actions takes for a command.
+
+    GitHub executes log lines that start with ``::``, also after spaces, or that contain ``##[``.
+    """
+    return disarm_runner_commands("\n".join(to_plain_text_lines(text)))
+
+
+def disarm_runner_commands(text: str) -> str:
+    """Return text in which GitHub Actions finds no workflow command. Colours are kept."""
+    return re.sub(r"(?m)^(\s*):(?=:)", r"\1: ", text).replace("##[", "## [")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import re
 from collections.abc import Collection, Iterable
 from enum import StrEnum
@@ -72,7 +73,10 @@ OUTCOME_EXPLANATIONS = {
     Outcome.FLAKY: "all tests passed, some only on a rerun",
     Outcome.FAILED: "the cluster, its managers or the application did not behave as required",
     Outcome.INFRA: "the lab broke or was starved of CPU: this says nothing about the cluster",
-    Outcome.INCONCLUSIVE: "too little was shown: a fault hit no work, a promise lacks evidence, or the run was stopped",
+    Outcome.INCONCLUSIVE: (
+        "too little was shown: a test could not run, a fault hit no work, a promise lacks evidence, "
+        "or the run was stopped"
+    ),
     Outcome.SKIPPED: "not run here; each test gives its reason",
 }
 
@@ -158,4 +162,6 @@ def _classify_failure(failure: str) -> Outcome:
     if INTERRUPTED_MESSAGE in failure:
         return Outcome.INCONCLUSIVE
     match = ERROR_TYPE_PATTERN.match(failure)
+    if match and failure.startswith(f"OSError: [Errno {errno.ENOSPC}]", match.start(1)):  # the controller's own disk
+        return Outcome.INFRA
     return OUTCOME_BY_ERROR_TYPE.get(match[1], Outcome.FAILED) if match else Outcome.FAILED

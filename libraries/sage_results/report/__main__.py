@@ -6,18 +6,17 @@ Usage: ``python -m sage_results.report output.xml``
 from __future__ import annotations
 
 import os
-import re
 import sys
 from dataclasses import replace
 from pathlib import Path
 
 import click
 
-from sage_results.recording.text import to_single_line
+from sage_results.recording.text import disarm_runner_commands, to_single_line
 
 
 @click.command()
-@click.argument("output", type=click.Path(path_type=Path, exists=True, dir_okay=False))
+@click.argument("output", type=click.Path(path_type=Path, dir_okay=False))
 @click.option("--markdown", type=click.Path(path_type=Path), help="Write a Markdown summary for CI to this file.")
 @click.option("--json", "json_file", type=click.Path(path_type=Path), help="Write a JSON summary to this file.")
 @click.option("--details", is_flag=True, help="Also print every promise and figure of jobs and services.")
@@ -27,12 +26,12 @@ def main(output: Path, markdown: Path | None, json_file: Path | None, details: b
     OUTPUT is the run's output.xml. If the run was killed, its finished tests are read from output.xml.partial.
 
     Exit status: 0 passed, 1 failed, 2 usage error, 3 infra (the lab broke), 4 inconclusive (a fault did not take
-    effect, or no test ran), 5 flaky (all tests passed, some only on a rerun).
+    effect, a test or row did not run, or the run broke off), 5 flaky (all tests passed, some only on a rerun).
     """
     from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, build_findings
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, UNSUCCESSFUL_OUTCOMES, compute_overall_verdict
     from sage_results.report.console import format_findings
-    from sage_results.report.partial import find_readable_output
+    from sage_results.report.outputs import read_robot_output
     from sage_results.report.summary import (
         FinishedTest,
         describe_labs,
@@ -42,10 +41,10 @@ def main(output: Path, markdown: Path | None, json_file: Path | None, details: b
         format_results_as_json,
         format_results_as_markdown,
         list_not_checked,
-        read_robot_output,
+        list_not_run,
     )
 
-    result = read_robot_output(find_readable_output(output))
+    result = read_robot_output(output)
     tests = [FinishedTest.from_robot_test(test) for test in result.suite.all_tests]
     verdict = compute_overall_verdict(test.outcome for test in tests)
     explanation = explain_overall_verdict(tests) if tests else "no test was run"
@@ -58,6 +57,8 @@ def main(output: Path, markdown: Path | None, json_file: Path | None, details: b
             _print_test_outcome(
                 "flaky", test.name, test.failure_summary if test.message else "it passed at a later attempt"
             )
+    for line in list_not_run(tests):
+        _print_test_outcome("not run", line)
     for line in list_not_checked(tests):
         _print_test_outcome("not checked", line)
     if details:
@@ -69,7 +70,7 @@ def main(output: Path, markdown: Path | None, json_file: Path | None, details: b
             for rows in [[row] for row in test.rows] or [[]]
         )
         for line in format_findings([replace(one, names_options=is_trial) for one in findings], has_details=True):
-            click.echo(re.sub(r"(?m)^(\s*):(?=:)", r"\1: ", line).replace("##[", "## ["))  # no command for GitHub
+            click.echo(disarm_runner_commands(line))
     if os.environ.get("GITHUB_ACTIONS") == "true":
         click.echo("\n".join(format_github_annotations(tests)))
     if markdown:
@@ -80,12 +81,8 @@ def main(output: Path, markdown: Path | None, json_file: Path | None, details: b
 
 
 def _print_test_outcome(outcome: str, *details: str) -> None:
-    """Print a test's outcome on one line, in a form that GitHub Actions cannot mistake for a command.
-
-    GitHub executes log lines that start with ``::`` or contain ``##[``.
-    """
-    line = to_single_line(": ".join([outcome, *details])).replace("##[", "## [")
-    click.echo(f"  {line}")
+    """Print a test's outcome on one line, in a form that GitHub Actions cannot mistake for a command."""
+    click.echo(disarm_runner_commands(f"  {to_single_line(': '.join([outcome, *details]))}"))
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from sage_results.report.failures import NON_WORD_PATTERN
 from sage_results.report.moments import LogMessage
 
 BASELINES_DIRECTORY_NAME = "baselines"
-NESTED_OUTPUT_DIR_PATTERN = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
+NESTED_OUTPUT_DIR_PATTERN = re.compile(r"/(attempt-\d+|pabot_results(/[^/]+){1,2})$")
 """Matches the output subdirectory of a rerun or a parallel suite. These use the baselines of the parent directory."""
 RANDOMIZED_RAY_DIRECTORY_NAMES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
 """The directory names that randomized configurations use for Ray's files.

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsupported_format
+from sage_results.recording.files import replace_text
 from sage_results.recording.history import is_count_or_duration
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome, compute_overall_verdict
@@ -47,8 +48,8 @@ def save_run_if_all_passed(run: Run, directory: Path) -> None:
         "seconds": {_make_test_key(test): round(test.seconds, 1) for test in run.tests},
     }
     try:
-        (directory / LAST_PASSING_RUN_FILE_NAME).write_text(
-            json.dumps({**stored_runs, **FORMAT_VERSION_ENTRY}, indent=1) + "\n", encoding="utf-8"
+        replace_text(
+            directory / LAST_PASSING_RUN_FILE_NAME, json.dumps({**stored_runs, **FORMAT_VERSION_ENTRY}, indent=1) + "\n"
         )
     except OSError as error:
         log.warning("%s: this run cannot be remembered: %s", directory / LAST_PASSING_RUN_FILE_NAME, error.strerror)

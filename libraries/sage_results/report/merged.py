@@ -5,22 +5,23 @@ from __future__ import annotations
 import fcntl
 import os
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
-from robot.api import ExecutionResult
+from robot import result
 
 from sage_results.recording.about import collect_run_metadata
+from sage_results.recording.accounting import REST_OF_RUN_NAME, ROBOT_ERRORS_NAME
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
 from sage_results.recording.recording import Recording
-from sage_results.recording.run import RECORDINGS_FILE_NAME, RUN_FILE_NAME, RecordedTest, Run
+from sage_results.recording.run import NewerRunError, RecordedTest, Run
 from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN, UNSUCCESSFUL_OUTCOMES, Outcome, compute_overall_verdict
+from sage_results.report.outputs import PARALLEL_RESULTS_NAME, list_process_directories, read_robot_output
 from sage_results.report.page import save_run_and_write_report, write_report_html
 from sage_results.report.summary import FinishedTest
 
-ROBOT_LOG_FILE_NAME, PARALLEL_RESULTS_NAME = "log.html", "pabot_results"
+ROBOT_LOG_FILE_NAME = "log.html"
 
 
 def write_parallel_run_report(merged_output_path: Path, suite_directories: Iterable[Path]) -> None:
@@ -63,25 +64,51 @@ def add_attempt(earlier: RecordedTest, latest: RecordedTest) -> RecordedTest:
     return replace(latest, outcome=outcome, attempts=attempts)
 
 
-def merge_with_earlier_run(run: Run, directory: Path, earlier_directory: Path) -> Run:
-    """Return the whole run of which ``run`` is a rerun by --rerunfailed, with paths relative to ``directory``."""
+def add_robot_results(run: Run, results: Iterable[result.TestCase]) -> Run:
+    """Return a run that agrees with Robot's results.
+
+    The library does not record the tests of suites that do not import it, nor a failure after a test's end, such as
+    that of a suite's teardown.
+    """
+    tests = list(run.tests)
+    index_by_name = {test.full_name: index for index, test in enumerate(tests)}
+    last_results = {}
+    for test in results:
+        if test.full_name in index_by_name:
+            last_results[index_by_name[test.full_name]] = test
+        else:
+            tests.append(_build_placeholder_test(test))
+    for index, test in last_results.items():
+        if test.failed:
+            outcome = compute_overall_verdict([tests[index].outcome, FinishedTest.from_robot_test(test).outcome])
+            if outcome is not tests[index].outcome:
+                tests[index] = replace(tests[index], outcome=outcome, message=test.message)
+        elif test.skipped and tests[index].outcome is Outcome.PASSED:
+            tests[index] = replace(tests[index], outcome=Outcome.SKIPPED, message=test.message)
+    return replace(run, tests=tests)
+
+
+def read_earlier_run(earlier_directory: Path, directory: Path) -> Run:
+    """Return the run that --rerunfailed repeats, with paths relative to the rerun's ``directory``."""
     earlier = _read_run(earlier_directory, directory)
+    if directory.resolve() == earlier_directory.resolve():  # the rerun's log replaces that of the first run
+        earlier.tests = [replace(test, log="") for test in earlier.tests]
+    return earlier
+
+
+def merge_with_earlier_run(run: Run, earlier: Run) -> Run:
+    """Return the whole run of which ``run`` is a rerun by --rerunfailed."""
     tests = {test.full_name: test for test in earlier.tests}
-    if directory.resolve() == earlier_directory.resolve():  # the rerun's log may have replaced that of the first run
-        tests = {name: replace(test, log="") for name, test in tests.items()}
     for test in run.tests:
         tests[test.full_name] = add_attempt(tests[test.full_name], test) if test.full_name in tests else test
     return replace(run, tests=list(tests.values()), time=earlier.time or run.time, lasted=earlier.seconds + run.seconds)
 
 
-def write_report_of_finished_processes(directory: Path, process_directories: Iterable[Path]) -> None:
-    """Write one HTML report of the pabot processes that have ended. The last one to end completes it."""
+def write_report_of_processes(directory: Path) -> None:
+    """Write one HTML report of the pabot processes that have begun. The last one to end completes it."""
     with (directory / PARALLEL_RESULTS_NAME / ".report.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        runs = []
-        for own in sorted(process_directories, key=lambda path: (len(path.name), path.name)):
-            with suppress(ValueError):  # its process is writing it, and will come here next
-                runs.append(_read_run(own, directory))
+        runs = [_read_run(own, directory) for own in list_process_directories(directory)]
         if runs := [run for run in runs if run.tests]:
             tests = [test for run in runs for test in run.tests]
             first_time, seconds = min(run.time for run in runs), _compute_wall_clock_seconds(runs)
@@ -95,19 +122,17 @@ def _merge_runs(merged_output_path: Path, output_paths_and_runs: Iterable[tuple[
         runs_to_merge += runs
         recorded_test_by_name = {test.full_name: test for run in runs for test in run.tests}
         log_path = os.path.relpath(attempt_output_path.with_name(ROBOT_LOG_FILE_NAME), merged_output_path.parent)
-        for test in ExecutionResult(attempt_output_path).suite.all_tests:
-            attempt = recorded_test_by_name.get(test.full_name) or _build_placeholder_test(
-                FinishedTest.from_robot_test(test), test.parent.full_name
-            )
+        for test in read_robot_output(attempt_output_path).suite.all_tests:
+            attempt = recorded_test_by_name.get(test.full_name) or _build_placeholder_test(test)
             attempts_by_test.setdefault(test.full_name, []).append(replace(attempt, log=f"{log_path}#{test.id}"))
-    suite = ExecutionResult(merged_output_path).suite
+    suite = read_robot_output(merged_output_path).suite
     tests = []
-    for finished_test in map(FinishedTest.from_robot_test, suite.all_tests):
-        test_attempts = attempts_by_test[finished_test.name]
+    for test in suite.all_tests:
+        test_attempts = attempts_by_test.get(test.full_name) or [_build_placeholder_test(test)]
         tests.append(
             replace(
                 test_attempts[-1],
-                outcome=finished_test.outcome,
+                outcome=FinishedTest.from_robot_test(test).outcome,
                 attempts=tuple(test_attempts) if len(test_attempts) > 1 else (),
             )
         )
@@ -144,21 +169,31 @@ def _compute_wall_clock_seconds(runs: Iterable[Run]) -> float | None:
 
 
 def _read_run(directory: Path, results_directory: Path) -> Run:
-    """Load the test run in ``directory``, or return an empty run if there is none.
+    """Load the test run in ``directory``, or return an empty run if it is missing or damaged.
 
     Each test's ``home``, the directory with its other files, is made relative to ``results_directory``.
     """
-    if not any((directory / name).exists() for name in (RUN_FILE_NAME, RECORDINGS_FILE_NAME)):
+    try:
+        run = Run.read(directory)
+    except NewerRunError:
+        raise
+    except ValueError:  # Robot's output still has each test's result
         return Run("", "")
-    run = Run.read(directory)
     relative_directory = Path(os.path.relpath(directory, results_directory))
     return replace(run, tests=[replace(test, home=str(relative_directory / test.home)) for test in run.tests])
 
 
-def _build_placeholder_test(test: FinishedTest, suite: str) -> RecordedTest:
+def _build_placeholder_test(test: result.TestCase) -> RecordedTest:
     """Create a report entry for a test that has no recorded events.
 
-    A test has no events if it used no SageLibrary keyword, or if its process was killed.
+    A test has no events if its suite does not import SageLibrary, or if its process was killed.
     """
-    name = test.name.removeprefix(f"{suite}.")
-    return RecordedTest(name, suite, test.outcome, test.message, Recording(0, test.seconds), [], rows=test.rows)
+    finished = FinishedTest.from_robot_test(test)
+    has_source = test.source and test.name not in {REST_OF_RUN_NAME, ROBOT_ERRORS_NAME}
+    return RecordedTest(
+        *(test.name, finished.suite, finished.outcome, finished.message, Recording(0, finished.seconds), []),
+        source=os.path.relpath(test.source) if has_source else "",
+        line=test.lineno or 0,
+        rows=finished.rows,
+        rows_not_run=finished.rows_not_run,
+    )

@@ -10,6 +10,7 @@ from typing import Any
 
 from sage_results.recording import history
 from sage_results.recording.figures import BudgetVerdict
+from sage_results.recording.files import replace_text
 from sage_results.recording.findings import (
     APPLICATION_NAME_METADATA_KEY,
     CAVEAT_METADATA_KEYS,
@@ -17,7 +18,7 @@ from sage_results.recording.findings import (
     build_findings,
     group_advice,
 )
-from sage_results.recording.metadata import describe_not_checked
+from sage_results.recording.metadata import describe_not_checked, describe_not_run, format_row_count
 from sage_results.recording.rows import TEARDOWN_FAILURE_HEADING, split_failures
 from sage_results.recording.run import RECORDINGS_FILE_NAME as RECORDINGS
 from sage_results.recording.run import RecordedTest, Run
@@ -116,8 +117,8 @@ def save_run_and_write_report(run: Run, directory: Path) -> Path:
 def write_report_html(run: Run, directory: Path) -> Path:
     past_runs = history.read_past_runs(directory / history.HISTORY_FILE_NAME, run.suite)
     report_path = directory / REPORT_FILE_NAME
-    report_path.write_text(
-        render_report(run, past_runs, directory, green.load_last_passing_run(directory, run.suite)), encoding="utf-8"
+    replace_text(
+        report_path, render_report(run, past_runs, directory, green.load_last_passing_run(directory, run.suite))
     )
     return report_path
 
@@ -161,6 +162,7 @@ def render_report(
         other_advice=group_advice(finding for finding in findings if finding.outcome is Outcome.PASSED),
         caveats={key: run.about[key].splitlines() for key in CAVEAT_METADATA_KEYS if key in run.about},
         not_checked=describe_not_checked((test.name, test.not_checked) for test in run.tests),
+        rows_not_run=[line for test in run.tests for line in describe_not_run(test.name, None, test.rows_not_run)],
         never_started=failed_without_faults,
         entries=entries,
         anchors=_build_anchors(entries),
@@ -190,6 +192,7 @@ def format_headline(run: Run, last_passing_run: green.PassingRun | None = None) 
     if set(occurring_outcomes) <= {Outcome.SKIPPED}:
         return "no test was run"
     counts_text = ", ".join(f"{run.count_tests(outcome)} {outcome.value}" for outcome in occurring_outcomes)
+    counts_text += format_row_count(sum(len(test.rows_not_run) for test in run.tests))
     seconds_saved = green.compute_seconds_saved(run, last_passing_run) if last_passing_run else 0.0
     speed_comparison_text = (
         f", {wording.format_duration(abs(seconds_saved))} "

@@ -1,20 +1,21 @@
-"""The results of a run that has not ended. Robot's own output is unreadable until the end."""
+"""Keeps the finished tests of a run in a file that is valid at all times. Robot's own output is not, until the end."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+import os
+from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
+from xml.sax.saxutils import escape, quoteattr
 
 from robot import result
 
-from sage_results.recording.recording import Recording
-from sage_results.recording.run import RecordedTest, Run
-from sage_results.recording.verdict import InconclusiveError, Outcome
-from sage_results.report.page import REPORT_FILE_NAME, render_report
+from sage_results.recording.accounting import REST_OF_RUN_NAME
+from sage_results.recording.text import to_xml_characters
 
 PARTIAL_SUFFIX = ".partial"
-PLACEHOLDER_NAME = "Rest Of The Run"
-"""The name of an inconclusive test that stands for the missing tests and teardowns, so that no reader sees a pass."""
+RESERVE_BYTES = 256 * 1024
+"""The blank space at the end of the file, which takes further results when the disk is full."""
 
 
 def get_partial_path(output_path: Path) -> Path:
@@ -22,47 +23,85 @@ def get_partial_path(output_path: Path) -> Path:
     return output_path.with_name(output_path.name + PARTIAL_SUFFIX)
 
 
-def is_output_complete(output_path: Path) -> bool:
-    """Return whether Robot has written this output.xml to its end."""
-    return output_path.exists() and output_path.read_bytes().rstrip().endswith(b"</robot>")
+class PartialOutput:
+    """A file in Robot's format, with tests but without their steps, that ends with an inconclusive entry.
+
+    Each save overwrites only that end, so it takes constant time and needs no new disk space.
+    """
+
+    def __init__(self, output_path: Path) -> None:
+        self.path = get_partial_path(output_path)
+        self._unsaved = ['<?xml version="1.0" encoding="UTF-8"?>\n<robot generator="Robot" schemaversion="5">\n']
+        self._open_suite_count = 0
+        self._end_offset = self._end_size = self._file_size = 0
+
+    def start_suite(self, suite: result.TestSuite) -> None:
+        self._open_suite_count += 1
+        self._unsaved += [
+            f"<suite{_format_attributes({'name': suite.name, 'source': suite.source})}>\n",
+            _format_metadata(suite),
+            _format_element("status", start=suite.start_time, status="FAIL"),
+        ]
+
+    def add_test(self, test: result.TestCase) -> None:
+        self._unsaved.append(_format_test(test))
+
+    def end_suite(self, suite: result.TestSuite) -> None:
+        """Add the outcome of the suite's teardown, whose failure fails all its tests. The top suite stays open."""
+        if suite.has_teardown:
+            self._unsaved.append(f'<kw type="TEARDOWN">\n{_format_status(suite.teardown)}</kw>\n')
+        self._unsaved.append(_format_metadata(suite))
+        if suite.parent is not None:
+            self._open_suite_count -= 1
+            self._unsaved.append("</suite>\n")
+
+    def save(self, interruption_message: str, failing_test: result.TestCase | None = None) -> None:
+        """Write what was added. ``failing_test`` has not ended, so the next save replaces it. Raises OSError."""
+        rest = result.TestCase(REST_OF_RUN_NAME, status="FAIL", message=interruption_message)
+        new = "".join(self._unsaved).encode()
+        end = (
+            (_format_test(failing_test) if failing_test else "")
+            + "</suite>\n" * (self._open_suite_count - 1)
+            + f"{_format_test(rest)}</suite>\n</robot>\n"
+        ).encode()
+        content = (new + end).ljust(self._end_size)
+        descriptor = os.open(self.path, os.O_WRONLY | os.O_CREAT | (0 if self._file_size else os.O_TRUNC), 0o666)
+        try:
+            self._reserve(descriptor, self._end_offset + len(content))
+            os.pwrite(descriptor, content, self._end_offset)
+        finally:
+            os.close(descriptor)
+        self._unsaved, self._end_offset, self._end_size = [], self._end_offset + len(new), len(end)
+
+    def _reserve(self, descriptor: int, size: int) -> None:
+        """Lengthen the file to ``size`` first, because a write that is cut short would damage it."""
+        while self._file_size < size:
+            self._file_size += os.pwrite(descriptor, b" " * (size - self._file_size), self._file_size)
+        if self._file_size < size + RESERVE_BYTES // 2:
+            with suppress(OSError):
+                self._file_size += os.pwrite(descriptor, b" " * RESERVE_BYTES, self._file_size)
 
 
-def find_readable_output(output_path: Path) -> Path:
-    """Return the partial results if the run has left only those, and otherwise ``output_path``."""
-    partial_path = get_partial_path(output_path)
-    return partial_path if partial_path.exists() and not is_output_complete(output_path) else output_path
+def _format_test(test: result.TestCase) -> str:
+    tags = "".join(_format_element("tag", tag) for tag in test.tags)
+    attributes = _format_attributes({"name": test.name, "line": test.lineno})
+    return f"<test{attributes}>\n{tags}{_format_metadata(test)}{_format_status(test)}</test>\n"
 
 
-def write_partial_output(suite: result.TestSuite, planned_count: int, output_path: Path) -> None:
-    """Atomically save the finished tests of the top-level ``suite`` in Robot's format, without their steps."""
-    copy = _copy_without_steps(suite)
-    copy.tests.create(PLACEHOLDER_NAME, status="FAIL", message=_describe_interruption(suite.test_count, planned_count))
-    temporary_path = get_partial_path(output_path).with_suffix(".new")
-    result.Result(suite=copy).save(temporary_path)
-    temporary_path.replace(get_partial_path(output_path))
+def _format_metadata(item: result.TestCase | result.TestSuite) -> str:
+    return "".join(_format_element("meta", value, name=name) for name, value in item.metadata.items())
 
 
-def write_partial_report(run: Run, planned_count: int, directory: Path) -> None:
-    """Atomically write the report of the tests recorded so far. The history is not changed."""
-    message = _describe_interruption(len(run.tests), planned_count)
-    rest = RecordedTest(PLACEHOLDER_NAME, run.suite, Outcome.INCONCLUSIVE, message, Recording(0, 0), [], source="")
-    finished = [replace(test, log="") for test in run.tests]  # any log.html is an earlier run's
-    page = render_report(replace(run, tests=[*finished, rest]), [], directory)
-    directory.mkdir(parents=True, exist_ok=True)
-    temporary_path = directory / f"{REPORT_FILE_NAME}.new"
-    temporary_path.write_text(page, encoding="utf-8")
-    temporary_path.replace(directory / REPORT_FILE_NAME)
+def _format_status(item: result.TestCase | result.Keyword) -> str:
+    seconds = item.elapsed_time.total_seconds()
+    return _format_element("status", item.message, status=item.status, start=item.start_time, elapsed=seconds)
 
 
-def _describe_interruption(count: int, planned_count: int) -> str:
-    return (
-        f"{InconclusiveError.__name__}: the run was interrupted, or is still running; "
-        f"these are the results of {count} of its {planned_count} tests"
+def _format_element(tag: str, text: str = "", **attributes: object) -> str:
+    return f"<{tag}{_format_attributes(attributes)}>{escape(to_xml_characters(text))}</{tag}>\n"
+
+
+def _format_attributes(attributes: Mapping[str, object]) -> str:
+    return "".join(
+        f" {name}={quoteattr(to_xml_characters(str(value)))}" for name, value in attributes.items() if value is not None
     )
-
-
-def _copy_without_steps(suite: result.TestSuite) -> result.TestSuite:
-    copy = result.TestSuite(suite.name, metadata=suite.metadata, source=suite.source, start_time=suite.start_time)
-    copy.suites = [_copy_without_steps(child) for child in suite.suites]
-    copy.tests = [test.copy(body=[], setup=None, teardown=None) for test in suite.tests]
-    return copy

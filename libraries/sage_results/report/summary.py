@@ -8,16 +8,19 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass
-from pathlib import Path
 from typing import Any
 
-import click
-from robot.api import ExecutionResult
-from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
-from robot.result import Result, TestCase  # type: ignore[import-untyped]  # it has no type hints
+from robot.result import TestCase  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY
-from sage_results.recording.metadata import LAB_METADATA_KEY, describe_not_checked, read_not_checked
+from sage_results.recording.metadata import (
+    LAB_METADATA_KEY,
+    describe_not_checked,
+    describe_not_run,
+    format_row_count,
+    read_not_checked,
+    read_rows_not_run,
+)
 from sage_results.recording.retries import list_attempts
 from sage_results.recording.row_result import RowResult, read_rows
 from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
@@ -58,6 +61,7 @@ class FinishedTest:
     not_checked: tuple[str, ...] = ()
     """The reasons why steps of the test could not make their checks."""
     rows: tuple[RowResult, ...] = ()
+    rows_not_run: tuple[str, ...] = ()
 
     @classmethod
     def from_robot_test(cls, test: TestCase) -> FinishedTest:
@@ -80,6 +84,7 @@ class FinishedTest:
             test.metadata.get(LAB_METADATA_KEY, ""),
             read_not_checked(test),
             read_rows(test),
+            read_rows_not_run(test),
         )
 
     @property
@@ -105,18 +110,11 @@ class FinishedTest:
         return f"{summary} (and {len(other_failures)} more)" if other_failures else summary
 
 
-def read_robot_output(output_path: Path) -> Result:
-    """Read Robot's output.xml. Raises click.UsageError if the file is not valid Robot output."""
-    try:
-        return ExecutionResult(str(output_path))
-    except DataError as error:
-        raise click.UsageError(f"{output_path} is not a result of a run: {str(error).splitlines()[0]}") from error
-
-
 def format_outcome_counts(tests: Sequence[FinishedTest]) -> str:
     """Format the number of tests with each outcome, such as "12 passed, 1 failed"."""
     counts = Counter(test.outcome for test in tests)
-    return ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in Outcome if counts[outcome]) or "no tests"
+    text = ", ".join(f"{counts[outcome]} {outcome.value}" for outcome in Outcome if counts[outcome]) or "no tests"
+    return text + format_row_count(sum(len(test.rows_not_run) for test in tests))
 
 
 def describe_labs(tests: Sequence[FinishedTest]) -> str:
@@ -127,6 +125,17 @@ def describe_labs(tests: Sequence[FinishedTest]) -> str:
 def list_not_checked(tests: Sequence[FinishedTest]) -> list[str]:
     """Return a line for each check that steps of these tests could not make."""
     return describe_not_checked((test.short_name, test.not_checked) for test in tests)
+
+
+def list_not_run(tests: Sequence[FinishedTest]) -> list[str]:
+    """Return a line for each skipped test and each row that was not run, with the reason."""
+    return [
+        line
+        for test in tests
+        for line in describe_not_run(
+            test.short_name, test.message if test.outcome is Outcome.SKIPPED else None, test.rows_not_run
+        )
+    ]
 
 
 def explain_overall_verdict(tests: Sequence[FinishedTest]) -> str:
@@ -156,6 +165,7 @@ def format_results_as_json(tests: Sequence[FinishedTest]) -> str:
                 "message": test.message,
                 "place": test.place,
                 "not_checked": test.not_checked,
+                "rows_not_run": test.rows_not_run,
                 "rows": [asdict(row) for row in test.rows],
             }
             for test in tests
@@ -189,6 +199,8 @@ def format_results_as_markdown(tests: Sequence[FinishedTest], title: str) -> str
             else "passed at a later attempt"
         )
         lines.append(f"| {escape_markdown(test.name)} | {outcome} | {test.seconds:.0f} | {escape_markdown(reason)} |")
+    if not_run := list_not_run(tests):
+        lines += ["", *(f"- not run: {escape_markdown(line)}" for line in not_run)]
     if not_checked := list_not_checked(tests):
         lines += ["", *(f"- not checked: {escape_markdown(line)}" for line in not_checked)]
     return "\n".join([*lines, ""])

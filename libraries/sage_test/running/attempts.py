@@ -9,18 +9,23 @@ import os
 import re
 import shutil
 import textwrap
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import click
 from robot.api import ExecutionResult, ResultVisitor
+from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 from robot.model import TestCase  # type: ignore[import-untyped]  # it has no type hints
 from robot.rebot import rebot  # type: ignore[import-untyped]  # it has no type hints
+from robot.result import Result  # type: ignore[import-untyped]  # it has no type hints
+from robot.result.merger import Merger  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_results.recording.accounting import REST_OF_RUN_NAME, ROBOT_ERRORS_NAME, add_entry, describe_missing_rest
 from sage_results.recording.invocation import MASK
 from sage_results.recording.row_result import RowResult, read_rows, write_rows
-from sage_results.recording.run import RUN_FILE_NAME, Run
+from sage_results.recording.run import RECORDINGS_FILE_NAME, RUN_FILE_NAME, Run
 from sage_results.recording.verdict import (
     FLAKY_TAG,
     TEST_NOT_RUN_PATTERN,
@@ -29,21 +34,29 @@ from sage_results.recording.verdict import (
     determine_test_outcome,
 )
 from sage_results.report.merged import write_report_with_reruns
+from sage_results.report.outputs import (
+    OUTPUT_FILE_NAME,
+    PARALLEL_RESULTS_NAME,
+    is_output_complete,
+    list_process_directories,
+    read_robot_output,
+)
 from sage_results.report.page import REPORT_FILE_NAME as PAGE
 from sage_results.report.partial import PARTIAL_SUFFIX
 from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
 from sage_test.running.rows import make_row_and_repeat_options
 
-OUTPUT_FILE_NAME, LOG_FILE_NAME, ROBOT_REPORT_FILE_NAME = "output.xml", "log.html", "report.html"
-PABOT_RESULTS_DIRECTORY_NAME = "pabot_results"
-"""The directory for the results of parallel suites."""
+LOG_FILE_NAME, ROBOT_REPORT_FILE_NAME = "log.html", "report.html"
 OLD_RESULTS_DIRECTORY_NAME = ".earlier"
 RESULT_FILE_AND_DIR_NAMES = (
     OUTPUT_FILE_NAME,
     OUTPUT_FILE_NAME + PARTIAL_SUFFIX,
     PAGE,
     RUN_FILE_NAME,
-    PABOT_RESULTS_DIRECTORY_NAME,
+    RECORDINGS_FILE_NAME,
+    LOG_FILE_NAME,
+    ROBOT_REPORT_FILE_NAME,
+    PARALLEL_RESULTS_NAME,
 )
 ATTEMPT_DIRECTORY_PATTERN = re.compile(r"attempt-(\d+)")
 
@@ -75,35 +88,25 @@ class Attempt:
 
 
 @contextmanager
-def set_aside_old_results(directory: Path) -> Iterator[Callable[[], None]]:
-    """Hide the result files of an earlier run during a ``with`` block, so that they are not mistaken for new ones.
+def set_aside_old_results(directory: Path) -> Iterator[None]:
+    """Move the result files of an earlier run into a subdirectory, and delete them once the block has left new ones.
 
-    The old files are moved to a backup directory on entry, and deleted on exit. To keep them, for example because no
-    tests were run, call the yielded function, which moves them back.
-
-    If the block raises an exception before writing new results, the old files are moved back. If the block raises after
-    writing new results, the old files stay in the backup directory.
+    They are never moved back: after a run that could not begin, they would be taken for its results.
     """
     backup_directory = directory / OLD_RESULTS_DIRECTORY_NAME
-    _remove_path(backup_directory)
-    old_result_paths = _find_result_paths(directory)
-    for path in old_result_paths:
-        backup_directory.mkdir(exist_ok=True)
-        path.replace(backup_directory / path.name)
-
-    def restore_results() -> None:
+    if old_result_paths := _find_result_paths(directory):
+        _remove_path(backup_directory)
+        backup_directory.mkdir()
         for path in old_result_paths:
-            _remove_path(path)
-            (backup_directory / path.name).replace(path)
+            path.replace(backup_directory / path.name)
+    yield
+    if has_begun(directory):
+        _remove_path(backup_directory)
 
-    try:
-        yield restore_results
-    except BaseException:
-        if not _find_result_paths(directory):
-            restore_results()
-            _remove_path(backup_directory)
-        raise
-    _remove_path(backup_directory)
+
+def has_begun(directory: Path) -> bool:
+    """Return whether Robot has got as far as running suites with this output directory."""
+    return (directory / OUTPUT_FILE_NAME).exists() or bool(list_process_directories(directory))
 
 
 def _find_result_paths(directory: Path) -> list[Path]:
@@ -121,24 +124,25 @@ def _remove_path(path: Path) -> None:
         path.unlink(missing_ok=True)
 
 
-def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence[str], max_reruns: int) -> int:
+def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence[str], max_reruns: int) -> None:
     """Rerun the failed tests of the run in ``directory`` until they pass, up to ``max_reruns`` times.
 
     The files of each attempt go into a subdirectory, starting with ``attempt-1``. The merged result is written to
     ``directory``. Tests that pass on a rerun are tagged ``flaky``. If a test fails several times, its most severe
     failure is reported.
 
-    Returns the exit status of the last ``robot`` process. If that process finished normally, the status is the number
-    of tests that still fail.
+    An attempt that breaks off ends the reruns, and changes no result. Raises click.UsageError if Robot refuses to run.
     """
-    exit_status = 0
     for _ in range(max_reruns):
         previous_suite_result = ExecutionResult(directory / OUTPUT_FILE_NAME).suite
-        failed_test_names = [test.name for test in previous_suite_result.all_tests if test.failed]
+        failed_test_names = [
+            test.name
+            for test in previous_suite_result.all_tests
+            if test.failed and test.name not in {REST_OF_RUN_NAME, ROBOT_ERRORS_NAME}
+        ]
         if not failed_test_names:
             break
-        attempt_count = len(_find_attempt_outputs(directory)) or 1
-        attempt_directory = directory / f"attempt-{attempt_count + 1}"
+        attempt_directory = directory / f"attempt-{max(_find_attempt_directories(directory), default=1) + 1}"
         # Robot selects failed tests by full name, so keep the root suite's name, which pabot sets in a parallel run.
         rerun_options = ["--rerunfailed", str(directory / OUTPUT_FILE_NAME), "--name", previous_suite_result.name]
         exit_status = run_robot(
@@ -152,46 +156,65 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
                 *suites,
             ]
         )
-        if (
-            not 0 <= exit_status < USAGE_ERROR_EXIT_CODE or not (attempt_directory / OUTPUT_FILE_NAME).exists()
-        ):  # the status is negative if robot was killed
-            return exit_status
-        if attempt_count == 1:
+        if exit_status == USAGE_ERROR_EXIT_CODE and not has_begun(attempt_directory):
+            raise click.UsageError("robot refused to rerun the tests; correct its error above")
+        if not 0 <= exit_status < USAGE_ERROR_EXIT_CODE or not is_output_complete(attempt_directory / OUTPUT_FILE_NAME):
+            break  # the status is negative if robot was killed
+        if not (directory / "attempt-1").exists():
             _archive_first_attempt(directory)
         output_paths = _find_attempt_outputs(directory)
         merge_output_files(output_paths, directory)
         write_report_with_reruns(directory / OUTPUT_FILE_NAME, output_paths)
-    return exit_status
 
 
 def read_earlier_options(directory: Path) -> list[str]:
-    """Return robot's options for the variables and files of the run in ``directory``, without the masked ones."""
-    tests = Run.read(directory).tests if (directory / RUN_FILE_NAME).exists() else []
+    """Return robot's options for the variables and files of the run in ``directory``, without the masked ones.
+
+    Raises click.UsageError if they cannot be read.
+    """
+    try:
+        tests = Run.read(directory).tests if (directory / RUN_FILE_NAME).exists() else []
+    except ValueError as error:
+        raise click.UsageError(str(error)) from error
     options = tests[0].invocation.options if tests else ()
     return [word for option in options if not option[1].endswith(MASK) for word in option]
 
 
-def merge_output_files(output_paths: Sequence[Path], directory: Path) -> None:
-    """Merge several Robot output files into one output.xml, log and report. ``output_paths`` must be oldest first."""
-    rebot(*output_paths, merge=True, output=OUTPUT_FILE_NAME, log=None, report=None, outputdir=directory, stdout=None)
-    merged_result = ExecutionResult(directory / OUTPUT_FILE_NAME)
+def merge_output_files(output_paths: Sequence[Path], directory: Path, missing: str = "") -> None:
+    """Merge several Robot output files into one output.xml, log and report. ``output_paths`` must be oldest first.
+
+    ``missing`` says which part of the run they lack.
+    """
+    merged_result, *later_results = map(read_robot_output, output_paths)
+    for later_result in later_results:
+        try:
+            Merger(merged_result).merge(later_result)
+        except DataError as error:
+            raise click.UsageError(f"these are not parts of one run: {error}") from error
+    if missing:
+        add_entry(merged_result.suite, REST_OF_RUN_NAME, describe_missing_rest(missing))
     merged_result.visit(_AttemptSummarizer(_read_attempts(output_paths, directory)))
-    merged_result.save(directory / OUTPUT_FILE_NAME)
+    save_output(merged_result, directory)
+
+
+def save_output(results: Result, directory: Path) -> None:
+    """Write output.xml, and Robot's log and report."""
+    results.save(directory / OUTPUT_FILE_NAME)
     rebot(directory / OUTPUT_FILE_NAME, outputdir=directory, output=None, stdout=None)
 
 
-def _find_attempt_outputs(directory: Path) -> list[Path]:
-    """Return each attempt's output.xml, oldest first. The list is empty until the first rerun."""
-    directory_by_attempt_number = {
+def _find_attempt_directories(directory: Path) -> dict[int, Path]:
+    return {
         int(match[1]): path
         for path in directory.glob("*/")
         if (match := ATTEMPT_DIRECTORY_PATTERN.fullmatch(path.name))
     }
-    return [
-        path / OUTPUT_FILE_NAME
-        for _, path in sorted(directory_by_attempt_number.items())
-        if (path / OUTPUT_FILE_NAME).exists()
-    ]
+
+
+def _find_attempt_outputs(directory: Path) -> list[Path]:
+    """Return the output.xml of each attempt that ended whole, oldest first. The list is empty until the first rerun."""
+    paths = [path / OUTPUT_FILE_NAME for _, path in sorted(_find_attempt_directories(directory).items())]
+    return list(filter(is_output_complete, paths))
 
 
 def _archive_first_attempt(directory: Path) -> None:
@@ -206,7 +229,7 @@ def _read_attempts(output_paths: Sequence[Path], directory: Path) -> dict[str, l
     attempts_by_test: dict[str, list[Attempt]] = {}
     for number, output_path in enumerate(output_paths, start=1):
         log_path = os.path.relpath(output_path.with_name(LOG_FILE_NAME), directory)
-        for test in ExecutionResult(output_path).suite.all_tests:
+        for test in read_robot_output(output_path).suite.all_tests:
             outcome = determine_test_outcome(test.status, test.message)
             attempt = Attempt(number, outcome, test.message.strip(), log_path, read_rows(test))
             attempts_by_test.setdefault(test.full_name, []).append(attempt)
@@ -223,7 +246,8 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
         self._attempts_by_test = attempts_by_test
 
     def visit_test(self, test: TestCase) -> None:
-        attempts = self._attempts_by_test[test.full_name]
+        if not (attempts := self._attempts_by_test.get(test.full_name)):
+            return
         if len(attempts) == 1:
             test.message = attempts[0].message  # rebot prepends HTML if the test is missing from the first output
             return

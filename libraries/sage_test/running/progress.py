@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Iterable
+from copy import copy
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
@@ -21,9 +22,12 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 from robot.output import Message  # type: ignore[import-untyped]  # it has no type hints
 from robot.output.console import BaseConsole  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_results.recording.metadata import read_rows_not_run
 from sage_results.recording.progress import CONTROLLER_LABEL
-from sage_results.recording.verdict import Outcome, determine_test_outcome
+from sage_results.recording.text import to_console_text
+from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome, determine_test_outcome
 from sage_results.report.colours import get_state_colour
+from sage_results.report.summary import FinishedTest, format_outcome_counts
 from sage_test.running.durations import (
     estimate_duration,
     find_recording_files,
@@ -66,7 +70,7 @@ class ProgressTracker:
         self._start_time = time.monotonic() - elapsed_seconds
         self._expected_test_end_time = 0.0
         """The monotonic time at which the running test is expected to end."""
-        self._finished_count = self._failed_count = 0
+        self._outcomes: list[Outcome] = []
 
     @property
     def time_estimate_text(self) -> str:
@@ -85,16 +89,16 @@ class ProgressTracker:
     def record_test_start(self, test: running.TestCase) -> None:
         self._expected_test_end_time = time.monotonic() + self._pending_test_durations.pop(test.full_name, 0.0)
 
-    def record_test_end(self, *, has_failed: bool) -> None:
+    def record_test_end(self, test: result.TestCase) -> None:
         self._expected_test_end_time = 0.0
-        self._finished_count += 1
-        self._failed_count += has_failed
+        self._outcomes.append(determine_test_outcome(test.status, test.message))
 
     def format_status_line(self) -> str:
-        failure_note = f", {self._failed_count} failed" if self._failed_count else ""
+        failure_note = "".join(
+            f", {count} {one}" for one in UNSUCCESSFUL_OUTCOMES if (count := self._outcomes.count(one))
+        )
         text = (
-            f"{self._finished_count} of {self._test_count} tests finished{failure_note}; "
-            f"{self.elapsed_time_text} so far"
+            f"{len(self._outcomes)} of {self._test_count} tests finished{failure_note}; {self.elapsed_time_text} so far"
         )
         if not self._has_measurements:
             return text
@@ -158,7 +162,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         """Print the status, duration and name, followed by the reason for a failure or skip."""
         self._current_test = self._live_step_text = ""
-        self._tracker.record_test_end(has_failed=result.failed)
+        self._tracker.record_test_end(result)
         duration_seconds = time.monotonic() - self._test_start_time
         self._test_durations.append((duration_seconds, data.name))
         outcome = determine_test_outcome(result.status, result.message)
@@ -168,6 +172,8 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             f" {duration_seconds:6.1f} s  {data.name}",
         )
         self._print(line)
+        for row in read_rows_not_run(result):
+            self._print(Text(f"               not run: {row}"))
         if result.status != "PASS":
             message_lines = result.message.strip().splitlines()
             truncation_note = (
@@ -203,8 +209,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             self._print(Text(f"{data.full_name}: {result.message.strip()}", style="bold red"))
         if result.parent is None:
             self._stop_live_display()
-            counts = result.statistics
-            totals_text = f"{counts.passed} passed, {counts.failed} failed, {counts.skipped} skipped"
+            totals_text = format_outcome_counts([FinishedTest.from_robot_test(test) for test in result.all_tests])
             self._print(Text(f"\n{totals_text}, in {self._tracker.elapsed_time_text}"))
             if len(self._test_durations) > LARGE_RUN_TEST_COUNT:
                 slowest_test_labels = (
@@ -217,6 +222,10 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         """Print a warning or error without disturbing the live status display."""
         if self._live_display and msg.level in {"WARN", "ERROR"} and msg.console and msg.message is not None:
             self._print(Text(f"[ {msg.level} ] {msg.message}", style="yellow"))
+        elif msg.level in {"WARN", "ERROR"}:
+            plain = copy(msg)
+            plain.message = to_console_text(msg.message or "")
+            super().message(plain)
         else:
             super().message(msg)
 
@@ -227,7 +236,8 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             self._live_display = None
 
     def _print(self, text: Text) -> None:
-        self._rich_console.print(text)
+        plain = to_console_text(text.plain)
+        self._rich_console.print(text if plain == text.plain else Text(plain, style=text.style))
         if self._rich_console.file:
             self._rich_console.file.flush()
 
@@ -239,7 +249,9 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
                 if self._current_test
                 else ""
             )
-            lines.append(Text(current_test_prefix + self._live_step_text, no_wrap=True, overflow="ellipsis"))
+            lines.append(
+                Text(to_console_text(current_test_prefix + self._live_step_text), no_wrap=True, overflow="ellipsis")
+            )
         node_state_parts: list[str | tuple[str, str]] = []
         for node, state in (self._timeline.get_latest_states() if self._timeline else {}).items():
             if node != CONTROLLER_LABEL:

@@ -6,15 +6,24 @@ import os
 import re
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import click
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_results.recording.accounting import REST_OF_RUN_NAME, ROBOT_ERRORS_NAME, add_entry, describe_missing_rest
 from sage_results.report.__main__ import main as verdict
-from sage_results.report.partial import get_partial_path, is_output_complete
-from sage_results.report.summary import FinishedTest, read_robot_output
-from sage_test.running.attempts import OUTPUT_FILE_NAME, set_aside_old_results
+from sage_results.report.merged import write_parallel_run_report
+from sage_results.report.outputs import (
+    OUTPUT_FILE_NAME,
+    NoResultsError,
+    is_output_complete,
+    list_process_directories,
+    read_robot_output,
+)
+from sage_results.report.summary import FinishedTest
+from sage_test.running.attempts import OLD_RESULTS_DIRECTORY_NAME, has_begun, save_output, set_aside_old_results
 from sage_test.running.parallel import run_suites_in_parallel
 from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
 from SageLibrary.keep_lab import should_pause_on_failure
@@ -26,16 +35,28 @@ def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], p
     The results of an earlier run in the directory are removed. Exits the program if robot leaves no complete results.
     """
     options = [*PROGRESS_CONSOLE_OPTIONS, *_make_suite_name_option(suites), *options]
-    with set_aside_old_results(directory) as restore_results:
+    with set_aside_old_results(directory):
         if process_count > 1:
             exit_status = run_suites_in_parallel(directory, options, suites, process_count)
+            _complete_parallel_results(directory, has_ended=0 <= exit_status < USAGE_ERROR_EXIT_CODE)
         else:
             is_interactive = should_pause_on_failure()
             exit_status = run_robot(["--outputdir", str(directory), *options, *suites], forward_stdin=is_interactive)
-        if exit_status == USAGE_ERROR_EXIT_CODE:
-            restore_results()
-    exit_if_no_results(exit_status, directory)
+    exit_unless_complete(exit_status, directory)
     return exit_status
+
+
+def _complete_parallel_results(directory: Path, *, has_ended: bool) -> None:
+    """Add what pabot's merged output lacks, and write the page of the whole run."""
+    try:
+        results = read_robot_output(directory / OUTPUT_FILE_NAME)
+    except NoResultsError:
+        return
+    if not has_ended:
+        add_entry(results.suite, REST_OF_RUN_NAME, describe_missing_rest("pabot did not finish the run"))
+    if any(test.name in {REST_OF_RUN_NAME, ROBOT_ERRORS_NAME} for test in results.suite.tests):
+        save_output(results, directory)
+    write_parallel_run_report(directory / OUTPUT_FILE_NAME, list_process_directories(directory))
 
 
 def _make_suite_name_option(suites: Sequence[str]) -> list[str]:
@@ -50,23 +71,23 @@ def _make_suite_name_option(suites: Sequence[str]) -> list[str]:
     return ["--name", " & ".join(names)] if len(names) > 1 and not name_option_match else []
 
 
-def exit_if_no_results(robot_exit_status: int, directory: Path) -> None:
-    """Exit the program if robot left no complete results.
-
-    Results are missing or incomplete if robot was given invalid options or ended early.
-    """
-    if robot_exit_status == USAGE_ERROR_EXIT_CODE:
-        sys.exit(2)
+def exit_unless_complete(robot_exit_status: int, directory: Path) -> None:
+    """Exit the program if robot refused to run, or broke off. A run that broke off gets the verdict of what it has."""
     output_path = directory / OUTPUT_FILE_NAME
-    # Robot writes the file while suites run, so a killed run leaves it incomplete.
-    if not is_output_complete(output_path):
-        if get_partial_path(output_path).exists():
-            click.Context(verdict).invoke(verdict, output=output_path)  # exits with the verdict's status
-        click.echo(
-            f"robot ended with status {robot_exit_status} and left no complete {OUTPUT_FILE_NAME}: there is no verdict",
-            err=True,
-        )
-        sys.exit(4)
+    if is_output_complete(output_path):
+        return
+    if (earlier := directory / OLD_RESULTS_DIRECTORY_NAME).exists():
+        click.echo(f"no test ran; the results of the last run are in {earlier}", err=True)
+    # Robot has this status also when it cannot write its output.
+    if robot_exit_status == USAGE_ERROR_EXIT_CODE and not has_begun(directory):
+        sys.exit(2)
+    with suppress(NoResultsError):
+        click.Context(verdict).invoke(verdict, output=output_path)  # exits with the verdict's status
+    click.echo(
+        f"robot ended with status {robot_exit_status} and left no complete {OUTPUT_FILE_NAME}: there is no verdict",
+        err=True,
+    )
+    sys.exit(4)
 
 
 def find_output_file(directory: Path) -> Path:

@@ -12,10 +12,12 @@ from robot.api import SuiteVisitor
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_results.report.merged import write_parallel_run_report
-from sage_test.running.attempts import OUTPUT_FILE_NAME, merge_output_files, set_aside_old_results
+from sage_results.report.outputs import OUTPUT_FILE_NAME, read_robot_output
+from sage_test.running.attempts import merge_output_files, set_aside_old_results
 from sage_test.running.durations import estimate_duration
 from sage_test.running.run import find_output_file
 
+SHARD_METADATA_KEY = "Shard"
 CONFIGURE_KWARG_BY_CLI_OPTION = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
 """Maps robot's test selection options to the arguments of `TestSuite.configure`."""
 
@@ -62,7 +64,8 @@ def make_shard_options(shard_spec: str | None, filters: Mapping[str, Sequence[st
         return []
     shard_arguments = map(str, parse_shard(shard_spec))
     filter_arguments = [f"{option}={value}" for option, values in filters.items() for value in values]
-    return ["--prerunmodifier", ";".join([f"{__name__}.{ShardSelector.__name__}", *shard_arguments, *filter_arguments])]
+    modifier = ";".join([f"{__name__}.{ShardSelector.__name__}", *shard_arguments, *filter_arguments])
+    return ["--prerunmodifier", modifier, "--metadata", f"{SHARD_METADATA_KEY}:{shard_spec}"]
 
 
 def parse_shard(text: str) -> tuple[int, int]:
@@ -81,7 +84,15 @@ def merge_shards(shard_directories: Sequence[Path], directory: Path) -> None:
     output_paths = [find_output_file(path) for path in shard_directories]
     if directory.resolve() in {path.resolve() for path in shard_directories}:  # its results would be deleted
         raise click.UsageError(f"{directory} is one of the shards; choose another --outputdir")
+    missing = _describe_missing_shards(output_paths)
     with set_aside_old_results(directory):
         directory.mkdir(parents=True, exist_ok=True)
-        merge_output_files(output_paths, directory)
+        merge_output_files(output_paths, directory, missing)
     write_parallel_run_report(directory / OUTPUT_FILE_NAME, shard_directories)
+
+
+def _describe_missing_shards(output_paths: Sequence[Path]) -> str:
+    specs = {read_robot_output(path).suite.metadata.get(SHARD_METADATA_KEY) for path in output_paths} - {None}
+    counts = sorted({parse_shard(spec)[1] for spec in specs})
+    missing = [spec for count in counts for number in range(1, count + 1) if (spec := f"{number}/{count}") not in specs]
+    return f"the results of shard {', '.join(missing)} are missing; merge all shards" if missing else ""

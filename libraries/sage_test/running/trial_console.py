@@ -45,7 +45,7 @@ class TrialProgress(Progress):
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         self._current_test, self._current_step = "", "cleaning up"
-        self._tracker.record_test_end(has_failed=result.failed)
+        self._tracker.record_test_end(result)
         if not result.message.startswith(SETUP_FAILURE_PREFIX) and not TEST_NOT_RUN_PATTERN.match(result.message):
             outcome = determine_test_outcome(result.status, result.message)
             self._print(

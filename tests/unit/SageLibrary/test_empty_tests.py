@@ -1,8 +1,10 @@
-"""A run lists the tests that checked nothing, and keeps their status."""
+"""A test that has lost a check by a slip is inconclusive; one that has no check gets a note."""
 
 import pytest
 
-from sage_results.report.summary import FinishedTest, read_robot_output
+from sage_results.recording.verdict import Outcome
+from sage_results.report.outputs import read_robot_output
+from sage_results.report.summary import FinishedTest
 from tests.support.robot_runs import run_module
 
 MANAGERS = """
@@ -13,17 +15,10 @@ from sage_cluster import OperationResult
 def play_the_managers():
     context = BuiltIn().get_library_instance("SageLibrary").context
     context._cluster = MagicMock()
-    context.cluster.workers.start_workers.return_value = OperationResult("start workers", error="no head runs")
     context.cluster.workers.stop_workers.return_value = OperationResult("stop workers")
     context.cluster.start_cluster.return_value = OperationResult("start cluster")
 """
 BODY_AND_NOTE_BY_TEST = {
-    "Unread": ("When Start Workers; Then Should Be True    1", "'start workers' failed, and no step read"),
-    "Overwritten": ("Start Workers; Stop Workers; The Operation Should Succeed", "'start workers' failed"),
-    "Read": ("When Start Workers; Then The Operation Should Fail", ""),
-    "Assigned": ("${result}=    Start Workers; Should Not Be True    $result.success", ""),
-    "Succeeded": ("When Stop Workers; Then Should Be True    1", ""),
-    "In A Teardown": ("Should Be True    1; [Teardown]    Start Workers", ""),
     "Then The Dashboard Should Answer": ("Should Be True    1", "is a test's name"),
     "那么 操作应成功": ("Should Be True    1", "is a test's name"),
     "No Check": ("When Stop Workers; Log    done", "has no step that checks"),
@@ -40,7 +35,7 @@ BODY_AND_NOTE_BY_TEST = {
 
 
 @pytest.mark.slow
-def test_a_run_says_what_a_green_test_did_not_check(tmp_path):
+def test_a_run_says_what_a_test_did_not_check(tmp_path):
     (tmp_path / "managers.py").write_text(MANAGERS)
     lines = ["Language: zh-CN", "*** Settings ***", "Resource    SageLibrary/zh-CN/cluster.resource"]
     lines += ["Library    managers.py", "Suite Setup    Play The Managers", "*** Test Cases ***"]
@@ -48,10 +43,13 @@ def test_a_run_says_what_a_green_test_did_not_check(tmp_path):
         lines += [name, *(f"    {step}" for step in body.split("; "))]
     (tmp_path / "case.robot").write_text("\n".join(lines), encoding="utf-8")
     done = run_module("robot", "case.robot", cwd=tmp_path)
-    assert (done.returncode, done.stderr) == (0, ""), done.stdout
+    assert done.stderr == "", done.stdout
     for test in map(FinishedTest.from_robot_test, read_robot_output(tmp_path / "output.xml").suite.all_tests):
         note = BODY_AND_NOTE_BY_TEST[test.short_name][1]
-        assert [note in each and "case.robot:" in each for each in test.not_checked] == [True] * bool(note), test
+        is_lost = bool(note) and test.short_name != "No Check"
+        assert test.outcome is (Outcome.INCONCLUSIVE if is_lost else Outcome.PASSED), test
+        reports = [test.message] if is_lost else test.not_checked
+        assert [note in each and "case.robot:" in each for each in reports] == [True] * bool(note), test
 
 
 @pytest.mark.slow

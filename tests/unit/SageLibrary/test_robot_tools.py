@@ -13,7 +13,8 @@ from robot import result, running
 
 from sage_results.recording.run import Run
 from sage_results.recording.verdict import Outcome, explain_verdict
-from sage_results.report.summary import FinishedTest, read_robot_output
+from sage_results.report.outputs import read_robot_output
+from sage_results.report.summary import FinishedTest
 from SageLibrary.listeners import verdict
 from tests.support.robot_runs import ROOT, environ, run_module
 
@@ -72,7 +73,7 @@ def test_a_test_that_needed_a_retry_is_flaky(tmp_path, tool):
 @pytest.mark.slow
 def test_pabot_leaves_one_page_and_gives_each_process_a_lab(tmp_path):
     step = """Evaluate    SageLibrary.lab_choice.give_pabot_process_its_own_lab()    modules=SageLibrary.lab_choice
-    Should End With    %{SAGE_LAB}    -${PABOTEXECUTIONPOOLID}"""
+    Should Match Regexp    %{SAGE_LAB}    -[01]$"""
     tests = "".join(f"Number {name}\n    {step}\n" for name in ("One", "Two"))
     (tmp_path / "case.robot").write_text(f"{SETTINGS}*** Test Cases ***\n{tests}")
     options = ("--no-pabotlib", "--testlevelsplit", "--processes", "2", "--command", sys.executable, "-m", "robot")

@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from sage_results.report.__main__ import main as verdict
-from sage_test.running.run import exit_if_no_results
+from sage_test.running.run import exit_unless_complete
 from tests.support.pages import Page
 from tests.support.robot_runs import run_robot_forked
 
@@ -68,7 +68,7 @@ def test_a_killed_run_leaves_its_finished_tests_and_does_not_pass(tmp_path, caps
     summary, texts = run(tmp_path, **{place: "Evaluate    os.kill(os.getpid(), 9)"})
     assert [test["outcome"] for test in summary["tests"]] == ["passed"] * finished + ["inconclusive"]
     with pytest.raises(SystemExit, match="4"):
-        exit_if_no_results(-9, tmp_path)
+        exit_unless_complete(-9, tmp_path)
     for text in (*texts, capsys.readouterr().out):
         assert "the run was interrupted" in text
         assert f"{finished} of its 2 tests" in text
@@ -78,3 +78,12 @@ def test_a_complete_run_leaves_no_partial_results(tmp_path):
     _, texts = run(tmp_path)
     assert not any("interrupted" in text for text in texts)
     assert [path.name for path in tmp_path.glob("output.*")] == ["output.xml"]
+
+
+def test_every_summary_names_what_was_not_run_and_why(tmp_path):
+    summary, texts = run(tmp_path, step="[Template]    Skip If\n    False    runs\n    True    no spare today")
+    [row] = summary["tests"][1]["rows_not_run"]
+    assert (summary["verdict"], "one.robot:14" in row, "no spare today" in row) == ("passed", True, True)
+    assert all("1 row not run" in text and "no spare today" in text for text in texts)
+    _, texts = run(tmp_path, step="Skip    no rack today")
+    assert all("1 skipped" in text and "no rack today" in text for text in texts)

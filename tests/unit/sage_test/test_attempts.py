@@ -67,12 +67,12 @@ def test_the_gravest_of_all_attempts_counts(tmp_path: Path, steps: list[str], ou
 
 def test_nothing_is_run_again_when_all_passed(tmp_path: Path) -> None:
     output = attempts(tmp_path, ["No Operation"])[0]
-    assert rerun_failed_tests(output.parent, [], ["no-such-suite"], 3) == 0
+    rerun_failed_tests(output.parent, [], ["no-such-suite"], 3)
     assert not list(output.parent.glob("attempt-*"))
 
 
 @pytest.mark.parametrize("has_new_results", [False, True])
-def test_an_exception_restores_old_results_unless_there_are_new_ones(has_new_results: bool, tmp_path: Path) -> None:
+def test_an_exception_leaves_old_results_apart(has_new_results: bool, tmp_path: Path) -> None:
     output_path = tmp_path / "output.xml"
     output_path.write_text("old")
 
@@ -83,5 +83,5 @@ def test_an_exception_restores_old_results_unless_there_are_new_ones(has_new_res
 
     with pytest.raises(KeyboardInterrupt), set_aside_old_results(tmp_path):
         run_until_interrupted()
-    assert output_path.read_text() == ("new" if has_new_results else "old")
-    assert (tmp_path / ".earlier/output.xml").exists() is has_new_results
+    assert output_path.exists() is has_new_results
+    assert (tmp_path / ".earlier/output.xml").read_text() == "old"

@@ -19,7 +19,7 @@ from robot import running
 
 from sage_test.running.cli import main
 from sage_test.running.progress import ProgressTracker
-from sage_test.running.run import exit_if_no_results
+from sage_test.running.run import exit_unless_complete
 from SageLibrary.arguments.workload import list_workload_names
 
 Run = Callable[..., subprocess.CompletedProcess[str]]
@@ -179,7 +179,7 @@ def test_one_interruption_lets_robot_run_its_teardowns(tmp_path: Path) -> None:
 def test_a_robot_that_was_killed_proves_nothing(tmp_path: Path) -> None:
     (tmp_path / "output.xml").write_text('<robot><suite name="Once"><test name="Good">')
     with pytest.raises(SystemExit, match="4"):
-        exit_if_no_results(-signal.SIGKILL, tmp_path)
+        exit_unless_complete(-signal.SIGKILL, tmp_path)
 
 
 def test_a_plan_names_tests_nodes_faults_and_minutes(tmp_path: Path) -> None:

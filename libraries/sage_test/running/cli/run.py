@@ -80,7 +80,7 @@ def run(
     from sage_test.running.robot_options import make_robot_options
     from sage_test.running.robot_process import USAGE_ERROR_EXIT_CODE
     from sage_test.running.rows import REPETITION_NUMBER_PREFIX, make_row_and_repeat_options
-    from sage_test.running.run import exit_if_no_results, run_suites
+    from sage_test.running.run import run_suites
     from sage_test.running.shards import make_shard_options
     from SageLibrary.keep_lab import PAUSE_ON_FAIL_ENV_VAR
 
@@ -100,7 +100,7 @@ def run(
     )
     if rerun and exit_status < USAGE_ERROR_EXIT_CODE:
         # Omit the tag filters: the failed tests are selected by name, and a filter could only exclude some of them.
-        exit_if_no_results(rerun_failed_tests(outputdir, options, suites, rerun), outputdir)
+        rerun_failed_tests(outputdir, options, suites, rerun)
     _print_verdict(outputdir)
 
 
@@ -114,16 +114,18 @@ def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
     DIRECTORY is the run's output directory (default: results). Every attempt is kept, and the verdict is the same as
     with `sage-test run --rerun`. The run's variables and variable files apply again, except for secrets.
     """
-    from sage_results.report.summary import read_robot_output
+    from sage_results.report.outputs import is_output_complete, read_robot_output
     from sage_test.running.attempts import read_earlier_options, rerun_failed_tests
     from sage_test.running.robot_options import make_robot_options
-    from sage_test.running.run import exit_if_no_results, find_output_file
+    from sage_test.running.run import find_output_file
 
     prepare_output_directory(directory)
-    root_suite = read_robot_output(find_output_file(directory)).suite
+    if not is_output_complete(output_path := find_output_file(directory)):
+        raise click.UsageError(f"the run in {directory} broke off, so it cannot be rerun; run its suites again")
+    root_suite = read_robot_output(output_path).suite
     suites = [str(suite.source) for suite in ([root_suite] if root_suite.source else root_suite.suites)]
     options = [*read_earlier_options(directory), *make_robot_options(variable=variables)]
-    exit_if_no_results(rerun_failed_tests(directory, options, suites, times), directory)
+    rerun_failed_tests(directory, options, suites, times)
     _print_verdict(directory)
 
 
@@ -224,8 +226,9 @@ def _run_built_in_suite(name: str, directory: Path, *variables: str) -> None:
 
 
 def _print_verdict(directory: Path) -> None:
+    from sage_results.report.outputs import OUTPUT_FILE_NAME
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
-    from sage_test.running.attempts import OUTPUT_FILE_NAME, ROBOT_REPORT_FILE_NAME
+    from sage_test.running.attempts import ROBOT_REPORT_FILE_NAME
 
     report_path = next(
         (report_path for report_path in (directory / PAGE, directory / ROBOT_REPORT_FILE_NAME) if report_path.exists()),

@@ -1,0 +1,50 @@
+"""Inconclusive entries that stand for what a run has not tested, so that no reader of its results sees a pass."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from robot import result
+
+from sage_results.recording.verdict import InconclusiveError
+
+REST_OF_RUN_NAME = "Rest Of The Run"
+"""The entry for the tests and teardowns that a broken or unfinished run lacks."""
+ROBOT_ERRORS_NAME = "Errors Outside Tests"
+"""The entry for errors after which Robot goes on without a file, a row, a setting or a listener."""
+
+
+def describe_missing_rest(reason: str) -> str:
+    """Return the message of the entry for the rest of a run."""
+    return f"{InconclusiveError.__name__}: {reason}"
+
+
+def describe_robot_errors(errors: Iterable[str]) -> str:
+    """Return the message of the entry for Robot's errors. Each is indented, so that none reads as another failure."""
+    lines = [f"  {line}" for error in dict.fromkeys(errors) for line in error.splitlines() if line.strip()]
+    summary = "Robot left out tests, rows, settings or checks. Correct these errors, and run again:"
+    return "\n".join([f"{InconclusiveError.__name__}: {summary}", *lines])
+
+
+def add_entry(root: result.TestSuite, name: str, message: str) -> None:
+    """Add an inconclusive entry to the top-level suite, unless it has one of this name."""
+    if not any(test.name == name for test in root.tests):
+        root.tests.create(name, status="FAIL", message=message)
+
+
+def list_robot_errors(results: result.Result) -> list[str]:
+    """Return the errors of a finished run, without those that a step merely logged."""
+    errors = [message for message in results.errors if message.level == "ERROR"]
+    logged = _LoggedErrors()
+    if errors:
+        results.suite.visit(logged)
+    return [error.message for error in errors if (error.timestamp, error.message) not in logged.keys]
+
+
+class _LoggedErrors(result.ResultVisitor):  # type: ignore[misc]  # it has no type hints
+    def __init__(self) -> None:
+        self.keys: set[tuple[object, str]] = set()
+
+    def visit_message(self, message: result.Message) -> None:
+        if message.level == "ERROR":
+            self.keys.add((message.timestamp, message.message))
