@@ -11,6 +11,7 @@ from collections import Counter
 from pathlib import Path
 
 DELIMITERS = ",;\t"
+UTF16_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 def read_csv_rows(path: Path) -> dict[int, dict[str, str]]:
@@ -47,7 +48,7 @@ def read_csv_rows(path: Path) -> dict[int, dict[str, str]]:
 def _read_unicode_file(path: Path) -> str:
     try:
         data = path.read_bytes()
-        return data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+        return data.decode("utf-16" if data.startswith(UTF16_MARKS) else "utf-8-sig")
     except OSError as error:
         raise ValueError(f"{path} cannot be read: {error.strerror}") from error
     except UnicodeDecodeError as error:  # guessing the encoding could silently corrupt the values

@@ -64,6 +64,11 @@ class RequestMix:
         """Whether a request uses the answer to another."""
         return any(template.answers.used_fields for template in self._all_templates)
 
+    @property
+    def lowest_rate(self) -> float:
+        """The requests per second of the rarest request."""
+        return self.rate * min(self._shares) / sum(self._shares)
+
     def check_request_name(self, name: str) -> None:
         """Raise ValueError unless a request of the traffic has this normalised name."""
         names = [normalise_name(template.name) for template in self.templates if template.name]
@@ -153,18 +158,31 @@ def _check_columns(path: Path, columns: Sequence[str]) -> None:
         logger.warn(f"{path}: the column '{column}' is ignored. {known}")
 
 
+def _read_request_rows(path: Path) -> dict[int, dict[str, str]]:
+    """Return the filled cells of each row that is more than a comment. Raises ValueError for an unclear table."""
+    rows = read_csv_rows(path)
+    headings: dict[str, str] = {}
+    for heading in next(iter(rows.values())):
+        if (other := headings.setdefault(heading.lower().replace(" ", "_"), heading)) != heading:
+            raise ValueError(f"{path}: '{other}' and '{heading}' are the same column; remove one")
+    _check_columns(path, list(headings))
+    columns = [column for column in headings if column in REQUESTS_FILE_COLUMNS and column != "comment"]
+    requests = {}
+    for number, row in rows.items():
+        if cells := {column: _compose_names(column, cell) for column in columns if (cell := row[headings[column]])}:
+            if cells.keys().isdisjoint(REQUEST_SETTING_NAMES):
+                raise ValueError(f"{path}, row {number} describes no request; fill in its 'ask', or remove a total")
+            requests[number] = cells
+    return requests
+
+
 def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemplate]:
     parse_headers(defaults.get("headers", ""))  # validate first, so that an error here is not blamed on a CSV row
     templates: list[RequestTemplate] = []
-    rows = read_csv_rows(path)
-    columns = {name: name.lower().replace(" ", "_") for name in next(iter(rows.values()))}
-    _check_columns(path, list(columns.values()))
-    for row_number, row in rows.items():
-        cells = {key: _compose_names(key, row[name]) for name, key in columns.items() if key in REQUESTS_FILE_COLUMNS}
+    rows = _read_request_rows(path)
+    for row_number, cells in rows.items():
         try:
-            templates.append(
-                RequestTemplate(defaults, {name: cell for name, cell in cells.items() if cell}, path.parent, templates)
-            )
+            templates.append(RequestTemplate(defaults, cells, path.parent, templates))
         except ValueError as error:
             raise ValueError(f"{path}, row {row_number}: {error}") from error
     for row_number, template in zip(rows, templates, strict=True):

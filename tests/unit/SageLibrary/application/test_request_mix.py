@@ -43,6 +43,25 @@ def test_an_extra_column_and_a_decimal_status_are_accepted(mix, status):
     assert probe.is_fulfilled(Response(201, ""))
 
 
+def test_a_row_with_only_a_comment_is_no_request(mix):
+    requests = mix("ask,body,comment\n/a,,\n,,the next one has the default path\n,b,", requests="a.csv", ask="POST /b")
+    assert [str(probe.call) for probe in requests.iter_probes()] == ["GET /a", "POST /b"]
+
+
+@pytest.mark.parametrize(("text", "weight"), [("1,5", 1.5), ("0,125", 0.125), ("33.333", 33.333), ("1000", 1000)])
+def test_a_weight_with_one_reading_is_accepted(mix, text, weight):
+    assert mix(f"ask;weight\n/;{text}", requests="a.csv").templates[0].weight == weight
+
+
+def test_a_utf16_body_is_sent_as_it_is_unless_it_has_placeholders(mix, tmp_path):
+    (body := tmp_path / "body.json").write_text('{"id": 1}', encoding="utf-16")
+    [probe] = mix(body_file="body.json").iter_probes()
+    assert probe.body.encode(errors="surrogateescape") == body.read_bytes()
+    body.write_text('{"id": {{unique}}}', encoding="utf-16")
+    with pytest.raises(ValueError, match="save it as UTF-8"):
+        mix(body_file="body.json")
+
+
 def test_accents_are_composed_in_names_but_not_in_values(mix):
     name = "cafe\u0301"
     requests = mix(f"name,ask,body\n{name},/,{name}\n,/{{{{{name}.id}}}},", requests="a.csv")
@@ -118,6 +137,11 @@ def test_a_secret_is_sent_and_masked_even_where_a_response_is_cut(mix, monkeypat
         ("", {"status": "200.5"}, "not an HTTP status"),
         ("ask,weight\n/,1\n/,0", {"requests": "a.csv"}, "row 3: the weight"),
         ("ask\n/,1", {"requests": "a.csv"}, "more cells than columns"),
+        ("ask,expect,Expect\n/,1,2", {"requests": "a.csv"}, "'expect' and 'Expect' are the same column"),
+        ("name,ask,weight\na,/a,2\nTotal,,2", {"requests": "a.csv"}, "row 3 describes no request"),
+        ("ask,comment\n,later", {"requests": "a.csv"}, "no request to send"),
+        ('ask,weight\n/,"1,000"', {"requests": "a.csv"}, "write 1000 or 1$"),
+        ("ask;weight\n/;1.500", {"requests": "a.csv"}, "write 1500 or 1.5$"),
         ("ask,ask\n/,/", {"requests": "a.csv"}, "two columns"),
         ('ask\n"/', {"requests": "a.csv"}, "check the quotes"),
         ("item", {"data": "a.csv"}, "no data"),
