@@ -13,7 +13,7 @@ from unittest.mock import MagicMock
 
 from sage_results.recording.events import Event
 from sage_results.recording.recording import Fault
-from SageLibrary.application.services import answers, probe
+from SageLibrary.application.services import answers, balancer, probe, scenario
 from SageLibrary.application.services.read_back import WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.scenario import ServiceScenario, ServiceUnderTest
@@ -55,6 +55,10 @@ class Shop:
 
 class _Handler(BaseHTTPRequestHandler):
     def do_GET(self):
+        if self.path == balancer.HEALTH_PATH:
+            self.send_response(200)
+            self.end_headers()
+            return
         with self.server.lock:
             shop = self.server.shop
             shop.request_count += 1
@@ -86,18 +90,39 @@ def _serve(shop):
             server.shutdown()
 
 
-def run_row(shop, arguments, promises, tmp_path, monkeypatch, *, has_dependency=True, other_shop=None):
+def run_row(
+    shop,
+    arguments,
+    promises,
+    tmp_path,
+    monkeypatch,
+    *,
+    has_dependency=True,
+    other_shop=None,
+    fault="frozen",
+    store="spare",
+    is_container=True,
+    idle_message="",
+):
     """Return the evaluation of a row that hits ``shop``. All waits take a hundredth of their time.
 
-    ``other_shop`` answers behind the proxy of another node, which gets no traffic.
+    ``other_shop`` answers behind the proxy of another node. The fault hits the head, and the dependency runs on
+    the node ``store``. ``idle_message`` is what the target's processes show.
     """
     monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 0.01)
     monkeypatch.setattr(probe, "REQUEST_TIMEOUT_SECONDS", 6000)
     monkeypatch.setattr(answers, "MAX_SERIES_SECONDS", 6000)
     monkeypatch.setattr(answers, "RATE_LIMIT_WINDOW_SECONDS", 0)
+    monkeypatch.setattr(balancer, "HEALTH_INTERVAL_SECONDS", 10)
+    monkeypatch.setattr(balancer, "HEALTH_TIMEOUT_SECONDS", 6000)
+    monkeypatch.setattr(balancer, "CONNECT_TIMEOUT_SECONDS", 6000)
+    monkeypatch.setattr(scenario, "describe_idle_target", lambda *_: idle_message)
     faults = []
     context = MagicMock(is_supervised=False, fault_observers=[], get_results_directory=lambda: tmp_path)
-    context.dependencies = {"db": MagicMock()} if has_dependency else {}
+    context.dependencies = (
+        {"db": MagicMock(node=SimpleNamespace(name=store, cluster_address=""))} if has_dependency else {}
+    )
+    context.lab.keeps_unsynced_writes = is_container
     context.lab.nodes = [SimpleNamespace(name="head", role="head")]
     context.timeline.test_start_time = time.monotonic()
     context.timeline.get_recording.return_value.faults = faults
@@ -113,23 +138,26 @@ def run_row(shop, arguments, promises, tmp_path, monkeypatch, *, has_dependency=
         while shop.request_count < count + 3 and time.monotonic() < start_time + 30:
             time.sleep(0.001)
         shop.is_faulty = False
-        faults.append(Fault("", "frozen", ("head",), start_time, healed=time.monotonic()))
+        faults.append(Fault("", fault, ("head",), start_time, healed=time.monotonic()))
         return []
 
     monkeypatch.setattr(work, "inject_and_heal", inject_and_heal)
+    monkeypatch.setattr(work, "make_traffic_detector", lambda _: lambda: True)
     with ExitStack() as servers:
         server = servers.enter_context(_serve(shop))
         endpoints = {"head": server.server_address}
         if other_shop:
             endpoints["worker-1"] = servers.enter_context(_serve(other_shop)).server_address
-        deployment = MagicMock(is_upgraded=False, choose_endpoint=lambda *_: server.server_address, describe_status=str)
+        deployment = MagicMock(
+            is_upgraded=False, make_balancer=lambda: balancer.Balancer(endpoints), describe_status=str
+        )
         deployment.list_replica_processes, deployment.status.uses_autoscaling = shop.list_replicas, False
         deployment.replace_replicas = lambda: shop.start_replica() or ""
         deployment.await_replica_recovery = lambda _: Event(time.monotonic(), history.REPLICAS_RESTORED_EVENT, "", {})
-        deployment.find_replica_endpoints = endpoints.copy
+        deployment.staged_application.has_written_shared_files = False
         mix = RequestMix({"rate": 1, **arguments}, tmp_path)
         service = ServiceUnderTest(
-            context, deployment, mix, WriteVerifier(mix.templates_with_read_back, server.server_address)
+            context, deployment, mix, WriteVerifier(mix.templates_with_read_back, deployment.make_balancer())
         )
-        row = ScenarioRow(Faults("frozen"), Target("head"), timedelta(0), "", NO_DELAY, {})
-        return ServiceScenario(service, row, list(map(Promise.parse, promises)), None).run(None)
+        row = ScenarioRow(Faults(fault), Target("head"), timedelta(0), "", NO_DELAY, {})
+        return ServiceScenario(service, row, list(map(Promise.parse, promises)), None, row.target).run(None)

@@ -44,7 +44,7 @@ def serve_without_a_lab(library, replicas: int = 1, has_advice: bool = True):
     """Give the library a service. A row's ``check=`` names its behaviour. This patches the whole process."""
     timeline = library.context.timeline
 
-    def make_scenario(_service, row, promises, _upgrade):
+    def make_scenario(_service, row, promises, *_):
         evaluation = judge_traffic(row.check_after_recovery, promises, time.monotonic())
         timeline._workload_statistics[:] = evaluation.workload_stats  # the made-up periods overlap
         runner = MagicMock(raise_unless_passed=type(evaluation).raise_unless_passed)

@@ -129,9 +129,8 @@ class ServiceKeywords(Component):
         Fails if a response is wrong, a lost replica does not recover, the service does not answer again afterwards, or
         a promise in ``should`` is broken. Promises include ``answer at least 99 %``, ``stall at most 5 s``,
         ``p99 at most 500 ms``, ``replicas return within 60 s``, ``lose no write``, ``duplicate no write``. The test is
-        inconclusive if a promise cannot be shown, if the target node had no replica, actor or running task, or if the
-        target is a dependency that the service was not using. Requests go from this machine to a proxy that the fault
-        does not hit.
+        inconclusive if a promise cannot be shown, or if the target served none of the requests. These go from this
+        machine to all healthy proxies in turn, as through a load balancer.
 
         ``check_during`` is a shell command that must succeed during the fault, and ``check`` is one that must succeed
         after the recovery. ``upgrade`` is another version of the service to deploy while the requests are being sent.
@@ -139,7 +138,7 @@ class ServiceKeywords(Component):
 
         | Service Should Survive | power cut | a node with a replica | 10 s | answer at least 99 % | stall at most 5 s |
         | Start Dependency | postgresql |
-        | Service Should Survive | power cut | dependency postgresql | 5 s | lose no write | duplicate no write |
+        | Service Should Survive | dependency killed | dependency postgresql | 5 s | lose no write |
         | Service Should Survive | no fault | every node | 0 s | lose nothing | upgrade=orders/v2.yaml |
         """
         if not self._services:

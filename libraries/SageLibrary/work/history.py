@@ -26,6 +26,7 @@ READ_BACK_EVENT, CHECK_FAILED_EVENT = "read back", "check failed"
 UPGRADE_BEGAN_EVENT, UPGRADE_ENDED_EVENT = "upgrade began", "upgrade ended"
 RECOVERY_SHOWN_EVENT = "recovery shown"
 BASELINE_EVENT, FINAL_CHECK_EVENT, WRITES_IN_REPLICAS_EVENT = "baseline", "final check", "writes in replicas"
+TARGET_IDLE_EVENT, UNSYNCED_WRITES_KEPT_EVENT = "target idle", "unsynced writes kept"
 
 
 class RequestOutcome(StrEnum):
@@ -185,6 +186,10 @@ class History:
     baseline_streams: dict[str, list[StreamRecord]] = field(default_factory=dict)
     short_row_end_time: float | None = None
     """When the traffic would have ended if the answers were short. None if they are short."""
+    idle_target_message: str = ""
+    """A message about a fault's target that served none of a service's requests."""
+    fault_that_kept_unsynced_writes: str = ""
+    """A power loss on the store, with its target, after which the lab still had the data that was not synced."""
 
     @property
     def was_disturbed(self) -> bool:
@@ -317,6 +322,8 @@ def build_history(events: Sequence[Event]) -> History:
         final_check=FinalCheck(**final_check["result"]) if final_check else None,
         short_row_end_time=last_time_by_event_name.get(RECOVERY_SHOWN_EVENT),
         keeps_writes_in_replicas=WRITES_IN_REPLICAS_EVENT in last_time_by_event_name,
+        idle_target_message=details_by_event_name.get(TARGET_IDLE_EVENT, {}).get("message", ""),
+        fault_that_kept_unsynced_writes=details_by_event_name.get(UNSYNCED_WRITES_KEPT_EVENT, {}).get("fault", ""),
     )
     return _mark_unfinished_streams(history)
 

@@ -211,7 +211,7 @@ def _describe_fault_that_missed_workload(history: History) -> str:
             return f"the upgrade had ended before '{fault.kind}' was injected; choose an earlier moment with when="
         if not _find_nodes_used_by_workload(history, fault.injected) & set(fault.targets):
             return f"nothing of the work ran on {', '.join(fault.targets)} before '{fault.kind}' was injected there"
-    return ""
+    return history.idle_target_message
 
 
 def _find_nodes_used_by_workload(history: History, cutoff_time: float) -> set[str]:

@@ -55,10 +55,19 @@ def explain_why_unverifiable(history: History, phrase: str) -> str:
     blind_spot = next((write.duplicate_blind_spot for write in history.writes if write.duplicate_blind_spot), "")
     if phrase == DUPLICATE_NO_WRITE_PHRASE and blind_spot:
         return f"cannot be checked: {blind_spot}; {DUPLICATE_READ_BACK_ADVICE}"
+    return _describe_untested_fault(history, is_about_loss=is_about_loss)
+
+
+def _describe_untested_fault(history: History, *, is_about_loss: bool) -> str:
     sent_writes = [*(write.request for write in history.writes), *(one for one in history.requests if one.is_write)]
     for fault in history.faults:
         if not any(did_request_meet_fault(request, fault) for request in sent_writes):
             return f"was not tested: no write ran while '{fault.kind}' lasted; give writes a higher weight or rate="
+    if is_about_loss and history.fault_that_kept_unsynced_writes and not history.keeps_writes_in_replicas:
+        return (
+            f"cannot be shown for {history.fault_that_kept_unsynced_writes}: a container keeps writes that were not "
+            "synced; use virtual machines, or promise it under a fault that only kills the store's process"
+        )
     return ""
 
 

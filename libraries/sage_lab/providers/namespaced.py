@@ -79,6 +79,7 @@ class BaseContainerProvider(Provider):
         Capability.OWN_DISK: "containers share the disk of this machine; this needs a virtual machine per node",
         Capability.SNAPSHOT: "containers do not support snapshots; this needs a virtual machine per node",
     }
+    keeps_unsynced_writes: ClassVar[bool] = True
     runtime: ContainerRuntime
     boot_timeout: ClassVar[float] = 30.0
     """The number of seconds to wait for a node's SSH server after power-on."""

@@ -87,6 +87,19 @@ class Cached:
         return [ref] if stored or ref in self.cache else []
 app = Cached.bind()
 """,
+    "layers.py": """
+from ray import serve
+def part(name, **options):
+    deployment = serve.deployment(name=name, logging_config={"enable_access_log": False}, ray_actor_options=options)
+    return deployment(lambda: 42).bind()
+@serve.deployment(ray_actor_options={"num_cpus": 0})
+class Front:
+    def __init__(self, used, unused):
+        self.used = used
+    async def __call__(self, _):
+        return await self.used.remote()
+app = Front.bind(part("Used", num_cpus=0, num_gpus=0.5), part("Unused", num_cpus=0, num_gpus=0.5))
+""",
     "broken.py": "import absent_module",
 }
 JOBS = {
@@ -163,6 +176,16 @@ def test_a_fault_beside_the_replica_is_inconclusive(run):
         "Service Should Survive    frozen    worker-1    1 s    answer at least 99 %",
     )
     assert (outcome, "nothing of the work ran on worker-1" in message) == ("inconclusive", True), message
+
+
+def test_only_an_inner_deployment_that_gets_requests_meets_a_fault(run):
+    outcome, message = run(
+        "Set Worker Resources And Labels    worker-2    gpus=1",
+        "Serve Application    layers:app    working_dir=${CURDIR}    expect=42",
+        "Service Should Survive    frozen    a node with a replica of Used    1 s    lose nothing",
+        "Service Should Survive    frozen    a node with a replica of Unused    1 s    lose nothing",
+    )
+    assert (outcome, "no request reached Unused on worker-2" in message) == ("inconclusive", True), message
 
 
 def test_the_workload_of_the_guide_is_conclusive(run, tmp_path):

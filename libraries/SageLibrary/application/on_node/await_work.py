@@ -1,6 +1,6 @@
-"""Exit with 0 as soon as this node runs a task or an actor of an application, or with 1 after a time limit.
+"""Exit with 0 as soon as the title of a Ray worker process matches a pattern, or with 1 after a time limit.
 
-Usage: await_work.py IGNORE_PATTERN SECONDS
+Usage: await_work.py PATTERN SECONDS
 
 A worker process has a task's name in its title only while the task runs, which can be less than a millisecond.
 """
@@ -22,9 +22,9 @@ def read_title(process: Path) -> str:
         return ""
 
 
-def main(ignore_pattern: str, seconds: str) -> int:
+def main(pattern: str, seconds: str) -> int:
     workers = [process for process in Path("/proc").glob("[0-9]*") if read_title(process).startswith("ray::")]
-    busy_title = re.compile(f"ray::(?!{ignore_pattern})")
+    busy_title = re.compile(f"ray::{pattern}")
     deadline = time.monotonic() + float(seconds)
     while time.monotonic() < deadline:
         if any(busy_title.match(read_title(worker)) for worker in workers):

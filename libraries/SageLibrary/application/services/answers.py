@@ -7,10 +7,11 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from http import HTTPStatus
-from itertools import chain, count
+from itertools import chain, count, repeat
 
 from sage_cli.waiting import Deadline, poll
-from SageLibrary.application.services.probe import Endpoint, Probe, Response
+from SageLibrary.application.services.balancer import Balancer
+from SageLibrary.application.services.probe import Probe, Response
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.request_template import RequestTemplate
 from SageLibrary.waiting import scale_seconds
@@ -19,6 +20,7 @@ from SageLibrary.work.recovery import has_too_many_failures
 
 FIRST_ROUNDS, LATER_ROUNDS = 12, 30
 """How often each request is sent, to reach every replica. A repeated series is longer, so that luck cannot pass it."""
+MIN_ROUNDS_PER_PROXY = 3
 TRIES_PER_REQUEST = 3
 MAX_SERIES_SECONDS = 10.0
 SERIES_INTERVAL_SECONDS = 2.0
@@ -32,8 +34,8 @@ class AnswerChecker:
     A wrong answer is final. An unexpected status is tried again, because a single one may be chance.
     """
 
-    def __init__(self, request_mix: RequestMix, endpoint: Endpoint, *, is_upgraded: bool = False) -> None:
-        self._request_mix, self._endpoint, self._is_upgraded = request_mix, endpoint, is_upgraded
+    def __init__(self, request_mix: RequestMix, balancer: Balancer, *, is_upgraded: bool = False) -> None:
+        self._request_mix, self._balancer, self._is_upgraded = request_mix, balancer, is_upgraded
         self._failed_probes: list[tuple[RequestTemplate, Probe]] = []
         self._is_rate_limited = self._has_wrong_answer = False
 
@@ -42,7 +44,8 @@ class AnswerChecker:
 
         After a fault, a series also fails if many requests succeed only at a later try.
         """
-        rounds = chain([FIRST_ROUNDS], (LATER_ROUNDS for _ in count()))
+        first_rounds = max(FIRST_ROUNDS, MIN_ROUNDS_PER_PROXY * len(self._balancer.list_nodes_in_service()))
+        rounds = chain([first_rounds], repeat(max(first_rounds, LATER_ROUNDS)))
         return poll(
             lambda: self._send_series(next(rounds) if is_after_fault else 1, is_strict=is_after_fault),
             Deadline(timeout_seconds),
@@ -104,7 +107,7 @@ class AnswerChecker:
         """Send a request at once, or at the suite's rate after the service has refused a faster one."""
         if self._is_rate_limited:
             time.sleep(scale_seconds(1 / self._request_mix.rate))
-        response = probe.send(self._endpoint)
+        response = probe.send(self._balancer)
         if response.status in RATE_LIMIT_STATUSES - {*probe.statuses} and not self._is_rate_limited:
             self._is_rate_limited = True
             time.sleep(RATE_LIMIT_WINDOW_SECONDS)

@@ -13,7 +13,6 @@ from datetime import timedelta
 from robot.api import logger
 
 from sage_cli.waiting import Deadline, poll, wait_while
-from sage_lab.providers import Machine
 from sage_results.recording.advice import append_advice, prefix_message
 from sage_results.recording.events import Event, parse_events
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
@@ -29,7 +28,7 @@ from SageLibrary.application.leftovers import claim_idle_serve, clear_ray, is_gc
 from SageLibrary.application.on_node.sage_serve_driver import SERVE_KEPT_STATUS
 from SageLibrary.application.packages import REQUIREMENTS_KEY
 from SageLibrary.application.services.access_log import strip_successful_requests
-from SageLibrary.application.services.probe import Endpoint
+from SageLibrary.application.services.balancer import Balancer
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.serve_status import ServeStatus
 from SageLibrary.application.services.upgrade import Upgrade
@@ -48,7 +47,6 @@ from SageLibrary.context import Context
 from SageLibrary.ray_processes import (
     find_replica_deployments,
     kill_replicas,
-    list_ray_worker_titles,
     list_replica_deployment_names,
 )
 from SageLibrary.redaction import redact
@@ -159,7 +157,7 @@ class ServiceDeployment:
         timeout_seconds = max(self._deploy_timeout_seconds, scale_seconds(REPLICA_RECOVERY_TIMEOUT_SECONDS))
         if not self.await_replicas(timeout_seconds):
             return f"they did not start: {self.describe_status()}"
-        problem = self.await_correct_responses(self.choose_endpoint(), REPLICA_RECOVERY_TIMEOUT_SECONDS / 2)
+        problem = self.await_correct_responses(REPLICA_RECOVERY_TIMEOUT_SECONDS / 2)
         return problem and f"they answered {problem}"
 
     def count_replicas_by_deployment(self) -> dict[str, Counter[str]]:
@@ -183,7 +181,7 @@ class ServiceDeployment:
 
     def query_actor_placement(self) -> Placement:
         if self.status.uses_autoscaling:  # the service may have scaled to zero
-            self.await_correct_responses(self.choose_endpoint())
+            self.await_correct_responses()
         gcs_monitor = start_gcs_monitor(self._context, include_existing_jobs=True)
         try:
             return PlacementHistory.from_events(
@@ -211,7 +209,7 @@ class ServiceDeployment:
         try:
             if not self.await_replicas(self._deploy_timeout_seconds, gcs_monitor):
                 raise self._make_start_error()
-            if problem := self.await_correct_responses(self.choose_endpoint()):
+            if problem := self.await_correct_responses():
                 raise self._make_first_answer_error(problem)
             logger.info("the service gives the expected answers")
         finally:
@@ -283,9 +281,7 @@ class ServiceDeployment:
 
         return poll(is_noticed, Deadline(timeout_seconds), interval_seconds=scale_seconds(POLL_SECONDS))
 
-    def await_correct_responses(
-        self, endpoint: Endpoint, timeout_seconds: float = FIRST_RESPONSE_TIMEOUT_SECONDS, rounds: int = 1
-    ) -> str:
+    def await_correct_responses(self, timeout_seconds: float = FIRST_RESPONSE_TIMEOUT_SECONDS, rounds: int = 1) -> str:
         """Wait until the service answers every request correctly ``rounds`` times in a row.
 
         Return an empty string on success, or a description of the wrong response on timeout.
@@ -293,16 +289,17 @@ class ServiceDeployment:
 
         def describe_wrong_response() -> str:
             problems = (
-                request.describe_response_problem(request.send(endpoint), is_upgraded=self.is_upgraded)
+                request.describe_response_problem(request.send(balancer), is_upgraded=self.is_upgraded)
                 for request in self._request_mix.iter_probes(rounds)
             )
             return next(filter(None, problems), "")
 
-        return wait_while(
-            describe_wrong_response,
-            Deadline(scale_seconds(timeout_seconds)),
-            interval_seconds=scale_seconds(POLL_SECONDS / 4),
-        )
+        with self.make_balancer() as balancer:
+            return wait_while(
+                describe_wrong_response,
+                Deadline(scale_seconds(timeout_seconds)),
+                interval_seconds=scale_seconds(POLL_SECONDS / 4),
+            )
 
     def await_replicas(self, timeout_seconds: float, gcs_monitor: GcsMonitor | None = None) -> bool:
         """Wait until all replicas are running. Return whether that happened within ``timeout_seconds``.
@@ -353,16 +350,10 @@ class ServiceDeployment:
         events = parse_events(self._driver_progress.output).events
         return ServeStatus(events[-1].details["status"] if events else {})
 
-    def choose_endpoint(self, targets: Sequence[str] = ()) -> Endpoint:
-        return self._find_unaffected_proxy(targets), self._port
-
-    def find_replica_endpoints(self) -> dict[str, Endpoint]:
-        """Return the proxy of each node that has both a proxy and a replica, by the node's name."""
-        return {
-            node.name: (node.cluster_address, self._port)
-            for node in list_cluster_nodes(self._context)
-            if list_replica_deployment_names(node) and _has_proxy(node)
-        }
+    def make_balancer(self) -> Balancer:
+        """Return a load balancer for all nodes, because Serve starts and ends proxies as its replicas move."""
+        port = self._port
+        return Balancer({node.name: (node.cluster_address, port) for node in list_cluster_nodes(self._context)})
 
     @property
     def _port(self) -> int:
@@ -383,29 +374,7 @@ class ServiceDeployment:
         output = strip_successful_requests(redact(self._driver_progress.errors))
         self._context.timeline.record_output(f"service {self._service.name}", output)
 
-    def _find_unaffected_proxy(self, targets: Sequence[str]) -> str:
-        """Return the address of a Serve proxy that the fault does not target.
-
-        This imitates a load balancer that avoids failed nodes. If every node is targeted, the head's address is
-        returned.
-        """
-        head, *_ = nodes = list_cluster_nodes(self._context)
-        unaffected_nodes = [node for node in nodes if node.name not in targets]
-        if head in unaffected_nodes or not unaffected_nodes:
-            return head.cluster_address
-        for node in unaffected_nodes:
-            if _has_proxy(node):
-                return node.cluster_address
-        raise InconclusiveError(
-            f"no node outside of {', '.join(targets)} has a proxy to send requests to; "
-            "set proxy_location to EveryNode, and have a replica on a worker, as with head.num_cpus=0"
-        )
-
     def _require_driver(self) -> Driver:
         if self._driver is None:
             raise AssertionError("the service has been shut down; use 'Serve Application' again")
         return self._driver
-
-
-def _has_proxy(node: Machine) -> bool:
-    return any(title.startswith(("ProxyActor", "HAProxyManager")) for title in list_ray_worker_titles(node))

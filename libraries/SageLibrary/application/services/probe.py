@@ -8,12 +8,13 @@ import json
 import socket
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 
 from SageLibrary.application.matching import contains_text, explain_partial_number_match
+from SageLibrary.application.services.balancer import Balancer
 from SageLibrary.application.services.stream import Stream
 from SageLibrary.application.services.stream_events import is_text_field
 from SageLibrary.arguments.http_call import HttpCall
@@ -27,7 +28,6 @@ MAX_ANSWER_SECONDS, MAX_STREAM_BYTES, MAX_STREAM_PIECES = 300.0, 64 << 20, 200_0
 ENDLESS_ANSWER = "an endless answer"
 READ_BYTES = 1 << 16
 MAX_EXCERPT_LENGTH = 300
-Endpoint = tuple[str, int]
 
 
 @dataclass(frozen=True)
@@ -115,7 +115,7 @@ class Probe:
 
     For a write request, ``unique_value`` is the value to store, and ``read_back_call`` is the request that checks
     whether it was stored. ``receive`` gets each response before it is logged. ``describe_missing_field`` says what a
-    response lacks for later requests.
+    response lacks for later requests. Requests of one template have the same ``kind``.
     """
 
     call: HttpCall
@@ -130,6 +130,7 @@ class Probe:
     other_statuses: tuple[int, ...] = ()
     receive: Callable[[Probe, Response], None] = dataclasses.field(default=lambda *_: None, repr=False)
     describe_missing_field: Callable[[Response], str] = dataclasses.field(default=lambda _: "", repr=False)
+    kind: object = dataclasses.field(default=None, repr=False, compare=False)
 
     @property
     def statuses(self) -> tuple[int, ...]:
@@ -150,30 +151,28 @@ class Probe:
         """Return whether the response has an expected status, and does not decline the request."""
         return self.accepts(response) and not self.is_declined(response)
 
-    def send(self, endpoint: Endpoint) -> Response:
+    def send(self, balancer: Balancer) -> Response:
         """Send the request once, without retries."""
-        self.receive(self, response := self._exchange(endpoint))
+        self.receive(self, response := self._exchange(balancer))
         return response
 
-    def _exchange(self, endpoint: Endpoint) -> Response:
-        connection = http.client.HTTPConnection(*endpoint, timeout=scale_seconds(REQUEST_TIMEOUT_SECONDS))
+    def _exchange(self, balancer: Balancer) -> Response:
         content_type = "text/plain; charset=utf-8" if _try_parse_json(self.body) is self.body else "application/json"
         headers = {**({"Content-Type": content_type} if self.body else {}), **self.headers}
         start_time = time.monotonic()
         try:
-            connection.request(
-                self.call.method,
-                self.call.encoded_path,
-                self.body.encode(errors="surrogateescape") or None,
-                {name: value.encode() for name, value in headers.items()},
-            )
-            sock = connection.sock  # the connection forgets its socket if the response is its last
-            with connection.getresponse() as response:
-                return _read_response(response, sock, self.call.encoded_path, start_time)
+            with closing(balancer.connect(self.kind, scale_seconds(REQUEST_TIMEOUT_SECONDS))) as connection:
+                connection.request(
+                    self.call.method,
+                    self.call.encoded_path,
+                    self.body.encode(errors="surrogateescape") or None,
+                    {name: value.encode() for name, value in headers.items()},
+                )
+                sock = connection.sock  # the connection forgets its socket if the response is its last
+                with connection.getresponse() as response:
+                    return _read_response(response, sock, self.call.encoded_path, start_time)
         except (OSError, http.client.HTTPException) as error:
             return Response(0, str(error), type(error).__name__)
-        finally:
-            connection.close()
 
     def describe_missing_part(self, response: Response) -> str:
         """Name the final event or the field that a response lacks, or return an empty string."""

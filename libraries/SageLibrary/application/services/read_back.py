@@ -16,9 +16,10 @@ from sage_cli.waiting import Deadline, poll, wait_while
 from sage_results.recording.advice import append_advice
 from sage_results.recording.events import Event
 from sage_results.recording.verdict import ApplicationError
+from SageLibrary.application.services.balancer import Balancer
 from SageLibrary.application.services.oddities import NormalWrite, find_oddities
 from SageLibrary.application.services.placeholders import RESPONSE_PLACEHOLDER_PREFIX, find_placeholder_names
-from SageLibrary.application.services.probe import Endpoint, Probe, Response
+from SageLibrary.application.services.probe import Probe, Response
 from SageLibrary.application.services.records import Mention, RecordFormat, find_mentions
 from SageLibrary.application.services.request_template import (
     RequestTemplate,
@@ -69,8 +70,8 @@ class _TrialWrite:
     copy_count: int = 1
     copy_count_before_fault: int = 1
 
-    def reread(self, endpoint: Endpoint, *, is_before_fault: bool) -> None:
-        response = self.read_request.send(endpoint)
+    def reread(self, balancer: Balancer, *, is_before_fault: bool) -> None:
+        response = self.read_request.send(balancer)
         if not _is_success_or_not_found(response):
             return
         mentions = _find_mentions_in(response, self.write_request.unique_value)
@@ -92,33 +93,33 @@ class WriteVerifier:
     stored value and an unknown one, and what a whole record looks like.
     """
 
-    def __init__(self, templates: Sequence[RequestTemplate], endpoint: Endpoint) -> None:
+    def __init__(self, templates: Sequence[RequestTemplate], balancer: Balancer) -> None:
         """Send trial writes for each template, and read them back.
 
         Raises ApplicationError if the read cannot tell the written value from one that was never written.
         """
-        self._trials = {template: _make_trial_writes(template, endpoint) for template in templates}
+        self._trials = {template: _make_trial_writes(template, balancer) for template in templates}
         self._normal_oddities: set[tuple[RequestTemplate, bool, str]] = set()
         self.is_disturbed = False
         """Whether a fault may have touched the writes. While it is false, whatever looks odd is learned as normal."""
 
-    def reread_trial_writes(self, endpoint: Endpoint) -> None:
+    def reread_trial_writes(self, balancer: Balancer) -> None:
         """Learn how the records of a write change as it ages. Those that appear before a fault are no duplicates."""
         for trial in chain.from_iterable(self._trials.values()):
-            trial.reread(endpoint, is_before_fault=not self.is_disturbed)
+            trial.reread(balancer, is_before_fault=not self.is_disturbed)
 
-    def send_writes(self, endpoint: Endpoint) -> list[SentWrite]:
+    def send_writes(self, balancer: Balancer) -> list[SentWrite]:
         """Send one write per template."""
         probes = {template: template.next_probe() for template in self._trials}
-        return [SentWrite(one.unique_value, template, one, one.send(endpoint)) for template, one in probes.items()]
+        return [SentWrite(one.unique_value, template, one, one.send(balancer)) for template, one in probes.items()]
 
-    def verify(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> list[Event]:
+    def verify(self, writes: Sequence[SentWrite], balancer: Balancer) -> list[Event]:
         """Read each written value back, and return events that record how many copies the service stored.
 
         The read request may need a field from the response to the write, such as a record ID. If a write failed and its
         response lacks that field, no event is returned for it.
         """
-        self.reread_trial_writes(endpoint)
+        self.reread_trial_writes(balancer)
         events_by_request_label: dict[str, Event] = {}
         pending_writes = list(writes)
 
@@ -128,7 +129,7 @@ class WriteVerifier:
             return details["copies"] is None or (write.is_acknowledged and is_incomplete)
 
         def read_back_pending_writes() -> list[SentWrite]:
-            events_by_request_label.update(self._read_back_writes(pending_writes, endpoint))
+            events_by_request_label.update(self._read_back_writes(pending_writes, balancer))
             pending_writes[:] = [
                 write
                 for write in pending_writes
@@ -143,7 +144,7 @@ class WriteVerifier:
                 interval_seconds=scale_seconds(READ_BACK_INTERVAL_SECONDS),
             )
         if self._find_vanished_trial_writes():  # they may have become readable while the others were awaited
-            self.reread_trial_writes(endpoint)
+            self.reread_trial_writes(balancer)
         for write in writes:
             if event := events_by_request_label.get(write.request_label):
                 self._turn_oddities_into_doubts(write, event)
@@ -173,7 +174,7 @@ class WriteVerifier:
                 "have gained a copy since the fault"
             )
 
-    def _read_back_writes(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> dict[str, Event]:
+    def _read_back_writes(self, writes: Sequence[SentWrite], balancer: Balancer) -> dict[str, Event]:
         events_by_request_label: dict[str, Event] = {}
         # Group the writes by read request, so that a request that lists all records is sent only once.
         writes_by_read_request: dict[object, list[tuple[Probe, SentWrite]]] = defaultdict(list)
@@ -192,7 +193,7 @@ class WriteVerifier:
             response = (
                 last_failed_response
                 if last_failed_response and next_success_deadline.has_expired()
-                else group[0][0].send(endpoint)
+                else group[0][0].send(balancer)
             )
             if _is_success_or_not_found(response):
                 next_success_deadline, last_failed_response = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)), None
@@ -269,14 +270,14 @@ def _find_mentions_in(response: Response, unique_value: str) -> list[Mention]:
     return find_mentions(response.text, unique_value) if _is_success(response) else []
 
 
-def _read_unknown_value(read_request: Probe, unique_value: str, endpoint: Endpoint) -> list[Mention]:
+def _read_unknown_value(read_request: Probe, unique_value: str, balancer: Balancer) -> list[Mention]:
     """Send a read with a value that was never written in place of ``unique_value``, and return the new one's echoes."""
     unknown_value = generate_unique_value()
     request = Probe(
         replace(read_request.call, path=read_request.call.path.replace(unique_value, unknown_value)),
         headers={name: text.replace(unique_value, unknown_value) for name, text in read_request.headers.items()},
     )
-    return _find_mentions_in(request.send(endpoint), unknown_value)
+    return _find_mentions_in(request.send(balancer), unknown_value)
 
 
 def _describe_data(write_request: Probe) -> str:
@@ -284,30 +285,30 @@ def _describe_data(write_request: Probe) -> str:
     return f"{write_request.call} {write_request.body}".replace(write_request.unique_value, "")
 
 
-def _make_trial_writes(template: RequestTemplate, endpoint: Endpoint) -> list[_TrialWrite]:
+def _make_trial_writes(template: RequestTemplate, balancer: Balancer) -> list[_TrialWrite]:
     """Make trial writes of a template's first data rows. Only the first write must succeed."""
     deadline = Deadline(MAX_TRIAL_SECONDS)
     count = min(max(MIN_TRIAL_WRITES, TRIAL_WRITES_PER_DATA_ROW * template.data_row_count), MAX_TRIAL_WRITES)
-    trials = [_make_trial_write(request := template.next_probe(), request.send(endpoint), endpoint)]
+    trials = [_make_trial_write(request := template.next_probe(), request.send(balancer), balancer)]
     with suppress(ApplicationError):  # the rows report a service that loses some writes even without faults
         while len(trials) < count and not deadline.has_expired():
-            response = (request := template.next_probe()).send(endpoint)
+            response = (request := template.next_probe()).send(balancer)
             if not request.is_fulfilled(response):
                 break
-            trials.append(_make_trial_write(request, response, endpoint))
+            trials.append(_make_trial_write(request, response, balancer))
     return trials
 
 
-def _make_trial_write(write_request: Probe, response: Response, endpoint: Endpoint) -> _TrialWrite:
+def _make_trial_write(write_request: Probe, response: Response, balancer: Balancer) -> _TrialWrite:
     value = write_request.unique_value
     if read_request := _build_read_request(write_request, response):
         # Samples from before and after the real read show the fields that change by themselves, such as a time.
-        absent_samples = [_read_unknown_value(read_request, value, endpoint)]
+        absent_samples = [_read_unknown_value(read_request, value, balancer)]
 
         def learn_format() -> RecordFormat | None:
             nonlocal response
-            response = read_request.send(endpoint)
-            absent_samples[1:] = [_read_unknown_value(read_request, value, endpoint)]
+            response = read_request.send(balancer)
+            absent_samples[1:] = [_read_unknown_value(read_request, value, balancer)]
             return RecordFormat.learn(
                 _find_mentions_in(response, value),
                 absent_samples,

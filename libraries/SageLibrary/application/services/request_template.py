@@ -10,7 +10,7 @@ from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
 
-from SageLibrary.application.services.csv_table import read_csv_rows
+from SageLibrary.application.services.csv_table import UTF16_MARKS, read_csv_rows
 from SageLibrary.application.services.flows import KeptAnswers, choose_answers
 from SageLibrary.application.services.headers import find_credential_placeholders, load_env_secrets, parse_headers
 from SageLibrary.application.services.placeholders import (
@@ -175,6 +175,7 @@ class RequestTemplate:
             read_back_call=unfilled_probe.read_back_call
             and fill_path_placeholders(unfilled_probe.read_back_call, placeholder_values),
             unique_value=unique_value,
+            kind=self,
             receive=receive,
             describe_missing_field=lambda response: self.answers.describe_missing_field(response, sent_values),
         )
@@ -258,6 +259,9 @@ def _parse_statuses(text: str) -> list[int]:
 def _parse_amount(column: str, text: str) -> float:
     if not re.fullmatch(r"\d+([.,]\d+)?", text.strip()):
         raise ValueError(f"the {column} is '{text}'; write a number above 0")
+    if re.fullmatch(r"[1-9]\d{0,2}(,\d{3}|\.\d00)", text.strip()):
+        whole, decimal = re.sub(r"\D", "", text), float(text.replace(",", "."))
+        raise ValueError(f"the {column} '{text}' has two readings; write {whole} or {decimal:g}")
     return float(text.replace(",", "."))
 
 
@@ -297,8 +301,11 @@ def _load_body_and_headers(settings: Mapping[str, str], directory: Path) -> tupl
         raise ValueError("a request has both body= and body_file=; remove one")
     path = locate_path(settings["body_file"], "body file", directory)
     try:
-        body = path.read_bytes().decode("utf-8-sig", errors="surrogateescape")  # keeps binary files intact
+        data = path.read_bytes()
     except OSError as error:
         raise ValueError(f"{path} cannot be read: {error.strerror}") from error
+    if data.startswith(UTF16_MARKS) and find_placeholder_names(data.decode("utf-16", errors="replace")):
+        raise ValueError(f"{path} is UTF-16 text, whose placeholders cannot be filled; save it as UTF-8")
+    body = data.decode("utf-8-sig", errors="surrogateescape")  # keeps binary files intact
     content_type = mimetypes.guess_type(path)[0]
     return body, {"Content-Type": content_type} if content_type else {}

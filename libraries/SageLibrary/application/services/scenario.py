@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Iterable, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from datetime import timedelta
 from functools import cached_property
 
@@ -13,12 +13,12 @@ from robot.api import logger
 
 from sage_cli.waiting import Deadline, poll
 from sage_lab import LabError
-from sage_lab.faults import Kills
-from sage_lab.providers import Machine
+from sage_lab.faults import FaultKind, Kills
 from sage_results.recording.events import Event
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, InfraError
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check_command
+from SageLibrary.application.components import HEAD_NODE_NAME
 from SageLibrary.application.fates import ActorFate, ActorOutcome, Fates
 from SageLibrary.application.services.answers import AnswerChecker
 from SageLibrary.application.services.deployment import (
@@ -27,22 +27,19 @@ from SageLibrary.application.services.deployment import (
     REPLICA_RECOVERY_TIMEOUT_SECONDS,
     ServiceDeployment,
 )
-from SageLibrary.application.services.probe import Endpoint
 from SageLibrary.application.services.read_back import READ_BACK_TIMEOUT_SECONDS, WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.services.target_use import describe_idle_target, is_running_application_code
 from SageLibrary.application.services.traffic import TrafficGenerator
 from SageLibrary.application.services.upgrade import Upgrade
 from SageLibrary.application.staging import (
-    NODE_SCRIPTS_DIRECTORY,
     ensure_cluster_ready,
     start_gcs_monitor,
 )
 from SageLibrary.arguments.faults import NO_FAULT, get_traits
 from SageLibrary.arguments.row import ScenarioRow
+from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
-from SageLibrary.ray_processes import (
-    NON_APPLICATION_TITLE_PATTERN,
-)
 from SageLibrary.steps.dependencies import get_dependency_environ
 from SageLibrary.steps.faults import restore_lost_nodes
 from SageLibrary.steps.work import WorkloadRunner
@@ -55,7 +52,6 @@ from SageLibrary.work.writes import WRITE_PROMISE_PHRASES
 
 RECONNECT_TIMEOUT_SECONDS = 60.0
 """How long a service with all its replicas may take to answer again, unless the test allows a longer stall."""
-WORK_SAMPLE_SECONDS = 1.0
 REPLICA_WATCH_SECONDS = 10.0
 DYING_REPLICAS_MESSAGE = "they came back, but keep dying; see their output"
 
@@ -70,28 +66,28 @@ class ServiceUnderTest:
     write_verifier: WriteVerifier
 
 
-def _is_running_application_code(node: Machine) -> bool:
-    """Return whether a node has a replica or an actor, or runs a task. A task that has ended does not count."""
-    script = (NODE_SCRIPTS_DIRECTORY / "await_work.py").read_text("utf-8")
-    argv = [node.python, "-S", "-c", script, NON_APPLICATION_TITLE_PATTERN, str(scale_seconds(WORK_SAMPLE_SECONDS))]
-    return not node.run(argv).returncode
-
-
 class ServiceScenario:
     """One run of a row, whose target is resolved to nodes."""
 
     def __init__(
-        self, service: ServiceUnderTest, row: ScenarioRow, promises: Sequence[Promise], upgrade: Upgrade | None
+        self,
+        service: ServiceUnderTest,
+        row: ScenarioRow,
+        promises: Sequence[Promise],
+        upgrade: Upgrade | None,
+        named_target: Target,
     ) -> None:
+        """``named_target`` is the row's target as it was written, which may name a deployment or an actor."""
+        self._named_target = named_target
         self._service, self._row, self._promises, self._upgrade = service, row, promises, upgrade
         self._context, self._deployment = service.context, service.deployment
-        self.targets = [] if row.faults == NO_FAULT else row.target.nodes(self._context.lab.nodes)
-        self.runner = WorkloadRunner(self._context, _is_running_application_code)
-        self._endpoint = self._deployment.choose_endpoint(self.targets)
+        self.targets = [] if row.faults == NO_FAULT else row.target.nodes(self._context.machines)
+        self.runner = WorkloadRunner(self._context, is_running_application_code)
+        self._balancer = self._deployment.make_balancer()
         self._is_disturbed = bool(self.targets or upgrade)
         self._checks_writes = any(promise.phrase in WRITE_PROMISE_PHRASES for promise in promises)
         self.is_head_lost = any(
-            get_traits(name).kills is Kills.NODE and "head" in target.nodes(self._context.lab.nodes)
+            get_traits(name).kills is Kills.NODE and "head" in target.nodes(self._context.machines)
             for name, target in row.faults.pair_with_targets(row.target)
         )
         if self.is_head_lost and upgrade:
@@ -118,13 +114,14 @@ class ServiceScenario:
                 self._traffic.await_enough_requests(baseline, self._promises)
 
         try:
-            return self.runner.run_under_faults(
-                self._start_traffic,
-                self._promises,
-                lambda: self._inject_faults(baseline),
-                await_recovery,
-                self._check_afterwards,
-            )
+            with self._balancer:
+                return self.runner.run_under_faults(
+                    self._start_traffic,
+                    self._promises,
+                    lambda: self._inject_faults(baseline),
+                    await_recovery,
+                    self._check_afterwards,
+                )
         finally:
             self._service.write_verifier.is_disturbed = False
             self._deployment.record_output_in_timeline()
@@ -154,11 +151,11 @@ class ServiceScenario:
 
     def _start_traffic(self) -> TrafficGenerator:
         if self._service.request_mix.has_flows:  # an earlier row may have ended the sessions
-            if problem := self._deployment.await_correct_responses(self._endpoint):
+            if problem := self._deployment.await_correct_responses():
                 raise ApplicationError(f"before the fault, the service answered {problem}")
         elif self._deployment.status.uses_autoscaling:  # the service may have scaled to zero
-            self._deployment.await_correct_responses(self._endpoint)
-        self._traffic = TrafficGenerator(self._service.request_mix, self._endpoint, self._service.write_verifier)
+            self._deployment.await_correct_responses()
+        self._traffic = TrafficGenerator(self._service.request_mix, self._balancer, self._service.write_verifier)
         return self._traffic
 
     def _inject_faults(self, baseline: history.History | None) -> None:
@@ -170,7 +167,9 @@ class ServiceScenario:
             send_writes()
             self._run_check(self._row.check_during_fault, DURING_FAULT_LABEL)
 
-        self._service.write_verifier.reread_trial_writes(self._endpoint)
+        if self.targets:
+            self._await_use_of_targets()
+        self._service.write_verifier.reread_trial_writes(self._balancer)
         self._service.write_verifier.is_disturbed = self._is_disturbed
         if baseline:
             self.runner.record_event(history.make_baseline_event(time.monotonic(), baseline))
@@ -182,6 +181,32 @@ class ServiceScenario:
         finally:
             self._context.fault_observers.remove(send_writes)
 
+    def _await_use_of_targets(self) -> None:
+        """Wait until each fault's target serves a request, and record if not. A dependency has its own check."""
+        row, lab, lowest_rate = self._row, self._context.lab, self._service.request_mix.lowest_rate
+        dependency_nodes = {server.node.name for server in self._context.dependencies.values()}
+        named_targets = (target for _, target in row.faults.pair_with_targets(self._named_target))
+        for (fault, target), named in zip(row.faults.pair_with_targets(row.target), named_targets, strict=True):
+            names = [row.actor] if row.actor and get_traits(fault).hits_one_actor else named.actors
+            nodes = [lab.node(name) for name in target.nodes(lab.nodes) if name not in dependency_nodes]
+            if nodes and (message := describe_idle_target(nodes, names, self._balancer, lowest_rate)):
+                self._record_event(history.TARGET_IDLE_EVENT, message=message)
+
+    def _record_kept_unsynced_writes(self) -> None:
+        """Record a power loss on a node that may have the store, if this lab's nodes keep what they have not synced."""
+        context = self._context
+        if not context.lab.keeps_unsynced_writes:
+            return
+        stores = {server.node.name for server in context.dependencies.values()}
+        if self._deployment.staged_application.has_written_shared_files:
+            stores.add(HEAD_NODE_NAME)
+        for fault, target in self._row.faults.pair_with_targets(self._row.target):
+            nodes = [node for node in target.nodes(context.machines) if node in stores or not stores]
+            traits = get_traits(fault)
+            # A reboot syncs, and no write is read from a node that is lost for good.
+            if nodes and traits.kills is Kills.NODE and fault != FaultKind.REBOOT and not traits.stays_down:
+                self._record_event(history.UNSYNCED_WRITES_KEPT_EVENT, fault=f"'{fault}' on {', '.join(nodes)}")
+
     def _await_recovery(self) -> None:
         if self._upgrade:
             self.runner.record_event(rollout_end_event := self._deployment.await_upgrade(self._upgrade))
@@ -189,7 +214,6 @@ class ServiceScenario:
                 return
         if self.is_head_lost and self._deployment.resume_after_head_loss():
             self.was_redeployed = True
-            self._endpoint = self._traffic.endpoint = self._deployment.choose_endpoint()
         if self.kills_children:  # Serve counts the replica as running until its health checks have failed
             self._await_answers()
         self._await_replicas()
@@ -233,38 +257,24 @@ class ServiceScenario:
             self.replaced_deployments = {deployment for _, _, deployment in lost_replicas}
         grace_period = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS))
         if self._recovery_deadline:
-            final_check = self._check_answers(self._endpoint, self._recovery_deadline)
-            if self._is_disturbed and not final_check.problem:
-                final_check = self._find_failure_at_other_proxies(self._recovery_deadline) or final_check
+            final_check = self._check_answers(self._recovery_deadline)
             self._record_event(history.FINAL_CHECK_EVENT, result=asdict(final_check))
             if self._is_disturbed and not self._deployment.status.uses_autoscaling and self._do_replicas_keep_dying():
                 self._record_event(history.REPLICAS_MISSING_EVENT)
                 self._record_event("driver ended", "head", said=DYING_REPLICAS_MESSAGE)
         self._run_check(self._row.check_after_recovery, AFTER_RECOVERY_LABEL)
+        if self._checks_writes and self.targets:
+            self._record_kept_unsynced_writes()
         may_have_cached_writes = self._traffic.writes and (self._is_disturbed or self._context.dependencies)
         if self._recovery_deadline and self._checks_writes and may_have_cached_writes:
             # A service may store a write after acknowledging it; killing it sooner would be a fault of our own.
             time.sleep(grace_period.remaining_seconds())
             self._read_writes_through_new_replicas()
 
-    def _check_answers(self, endpoint: Endpoint, deadline: Deadline) -> history.FinalCheck:
-        checker = AnswerChecker(self._service.request_mix, endpoint, is_upgraded=self._deployment.is_upgraded)
+    def _check_answers(self, deadline: Deadline) -> history.FinalCheck:
+        checker = AnswerChecker(self._service.request_mix, self._balancer, is_upgraded=self._deployment.is_upgraded)
         seconds = max(deadline.remaining_seconds(), scale_seconds(FIRST_RESPONSE_TIMEOUT_SECONDS))
         return checker.check(seconds, is_after_fault=self._is_disturbed)
-
-    def _find_failure_at_other_proxies(self, deadline: Deadline) -> history.FinalCheck | None:
-        """Check the answers on each other node with a replica, and return the first check that fails.
-
-        A proxy prefers the replicas of its own node, so the traffic may never have reached a broken one elsewhere.
-        """
-        for node, endpoint in self._deployment.find_replica_endpoints().items():
-            if endpoint == self._endpoint:
-                continue
-            if self._service.request_mix.has_flows:  # a session need not be valid behind another proxy
-                self._deployment.await_correct_responses(endpoint)
-            if (check := self._check_answers(endpoint, deadline)).problem:
-                return replace(check, problem=f"{check.problem} (through the proxy of {node})")
-        return None
 
     def _do_replicas_keep_dying(self) -> bool:
         """Return whether a replica has ended since the recovery, and another ends after the next recovery."""
@@ -286,13 +296,13 @@ class ServiceScenario:
         if any(self._context.lasting_faults):  # all new replicas must fit
             restore_lost_nodes(self._context)
             ensure_cluster_ready(self._context)
-        self._service.write_verifier.reread_trial_writes(self._endpoint)
+        self._service.write_verifier.reread_trial_writes(self._balancer)
         self._service.write_verifier.is_disturbed = True
         if problem := self._deployment.replace_replicas():
             message = f"the replicas were replaced, to read the writes from their store, but {problem}"
             self._record_event(history.CHECK_FAILED_EVENT, message=message)
             return
-        events = self._service.write_verifier.verify(self._traffic.writes, self._deployment.choose_endpoint())
+        events = self._service.write_verifier.verify(self._traffic.writes, self._balancer)
         if not any(event.details["copies"] for event in events) and self._are_replicas_the_store():
             self._record_event(history.WRITES_IN_REPLICAS_EVENT)
             return
@@ -304,14 +314,15 @@ class ServiceScenario:
         if self._context.dependencies:
             return False
         verifier = self._service.write_verifier
-        writes = verifier.send_writes(self._deployment.choose_endpoint())
+        writes = verifier.send_writes(self._balancer)
         time.sleep(scale_seconds(READ_BACK_TIMEOUT_SECONDS))
         return not self._deployment.replace_replicas() and not any(
-            event.details["copies"] for event in verifier.verify(writes, self._deployment.choose_endpoint())
+            event.details["copies"] for event in verifier.verify(writes, self._balancer)
         )
 
     def _run_check(self, command: str, phase_label: str) -> None:
-        host, port = self._endpoint
+        node = min(self._balancer.list_nodes_in_service(), key=lambda name: name in self.targets)
+        host, port = self._balancer.endpoints[node]
         environ = {**get_dependency_environ(self._context), "SERVICE_URL": f"http://{host}:{port}"}
         if problem := run_check_command(command, environ, phase_label):
             self._record_event(history.CHECK_FAILED_EVENT, message=problem)

@@ -27,6 +27,7 @@ from SageLibrary.application.components import (
 )
 from SageLibrary.application.coverage import FaultCoverage
 from SageLibrary.application.services.answers import AnswerChecker
+from SageLibrary.application.services.balancer import Balancer
 from SageLibrary.application.services.capacity import choose_baseline_seconds, describe_congestion, describe_overload
 from SageLibrary.application.services.deployment import (
     FIRST_RESPONSE_TIMEOUT_SECONDS,
@@ -84,7 +85,8 @@ class ServedApplication:
         self._deployment = ServiceDeployment(context, service, request_mix, timeout)
         self._last_scenario_failed = False
         self._baselines_by_rate: dict[float, history.History] = {}
-        self._write_verifier = WriteVerifier(request_mix.templates_with_read_back, self._deployment.choose_endpoint())
+        with self._deployment.make_balancer() as balancer:
+            self._write_verifier = WriteVerifier(request_mix.templates_with_read_back, balancer)
         context.applications.append(self)
         context.cleanups.add(context.applications.pop)
 
@@ -204,7 +206,7 @@ class ServedApplication:
             or (
                 (self._last_scenario_failed or self._request_mix.has_flows)
                 and self._deployment.await_correct_responses(
-                    self._deployment.choose_endpoint(), rounds=PROBE_REPEAT_COUNT if self._last_scenario_failed else 1
+                    rounds=PROBE_REPEAT_COUNT if self._last_scenario_failed else 1
                 )
             )
         ):
@@ -214,16 +216,17 @@ class ServedApplication:
     @property
     def _baseline_history(self) -> history.History:
         if self._request_mix.rate not in self._baselines_by_rate:
-            self._baselines_by_rate[self._request_mix.rate] = self._measure_baseline()
+            with self._deployment.make_balancer() as balancer:
+                self._baselines_by_rate[self._request_mix.rate] = self._measure_baseline(balancer)
         return self._baselines_by_rate[self._request_mix.rate]
 
-    def _measure_baseline(self) -> history.History:
+    def _measure_baseline(self, balancer: Balancer) -> history.History:
         """Record the requests and responses of a few seconds without faults, at the full request rate.
 
         Raises ApplicationError if a request or a data row gets a wrong answer before that.
         """
         logger.info(f"{KEYWORD_PROGRESS_PREFIX}measuring the service without faults")
-        checker = AnswerChecker(self._request_mix, self._deployment.choose_endpoint())
+        checker = AnswerChecker(self._request_mix, balancer)
         if problem := checker.check(scale_seconds(FIRST_RESPONSE_TIMEOUT_SECONDS), is_after_fault=False).problem:
             raise ApplicationError(f"without any fault, the service answered {problem}")
         deadline = Deadline(
@@ -234,9 +237,7 @@ class ServedApplication:
         rate = self._request_mix.rate
         seconds = short_seconds = scale_seconds(max(MIN_BASELINE_SECONDS, MIN_BASELINE_REQUESTS / rate))
         while True:
-            traffic_generator = TrafficGenerator(
-                self._request_mix, self._deployment.choose_endpoint(), self._write_verifier
-            )
+            traffic_generator = TrafficGenerator(self._request_mix, balancer, self._write_verifier)
             try:
                 time.sleep(seconds)
             finally:
@@ -269,9 +270,10 @@ class ServedApplication:
     ) -> WorkloadEvaluation:
         context, deployment = self._context, self._deployment
         deployment.await_replicas(0.0)  # refreshes the Serve status
-        row = replace(row.aim_at_actor(), target=row.target.resolved(context.lab.nodes))
+        named_target = row.target
+        row = replace(row.aim_at_actor(), target=named_target.resolved(context.machines))
         service = ServiceUnderTest(context, deployment, self._request_mix, self._write_verifier)
-        scenario = ServiceScenario(service, row, promises, upgrade)
+        scenario = ServiceScenario(service, row, promises, upgrade, named_target)
         status, counts = deployment.status, deployment.count_replicas_by_deployment()
         hit_replicas = count_max_replicas_per_node(counts, scenario.targets)
         if row.faults.hits_one_actor:  # it spares the other replicas on its node

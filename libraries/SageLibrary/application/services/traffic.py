@@ -6,20 +6,21 @@ import math
 import threading
 import time
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import asdict
 from functools import partial
 from itertools import count
 
 from sage_cli.waiting import Deadline, wait_while
 from sage_results.recording.events import Event
+from SageLibrary.application.services.balancer import Balancer
 from SageLibrary.application.services.capacity import (
     MAX_FAILED_REQUEST_FRACTION,
     MAX_TRAFFIC_SECONDS,
     has_long_answers,
     needs_more_traffic,
 )
-from SageLibrary.application.services.probe import MAX_ANSWER_SECONDS, Endpoint, Probe
+from SageLibrary.application.services.probe import MAX_ANSWER_SECONDS, Probe
 from SageLibrary.application.services.read_back import SentWrite, WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.request_template import RequestTemplate
@@ -42,12 +43,13 @@ class TrafficGenerator:
     must therefore be able to reach the nodes.
     """
 
-    def __init__(self, request_mix: RequestMix, endpoint: Endpoint, write_verifier: WriteVerifier) -> None:
-        self._request_mix, self.endpoint, self._write_verifier = request_mix, endpoint, write_verifier
+    def __init__(self, request_mix: RequestMix, balancer: Balancer, write_verifier: WriteVerifier) -> None:
+        self._request_mix, self._balancer, self._write_verifier = request_mix, balancer, write_verifier
         self._events: list[Event] = []
         self.writes: list[SentWrite] = []
         self._outcomes: list[tuple[float, bool]] = []
         """The time at which each finished request was sent, and whether it was answered."""
+        self._open_requests: set[Future[None]] = set()
         self._recovery_start_time = math.inf
         self._request_numbers, self._template_lock = count(1), threading.Lock()
         self._pool = ThreadPoolExecutor(max_workers=int(request_mix.rate * MAX_ANSWER_SECONDS) + MAX_EXTRA_REQUESTS)
@@ -65,7 +67,7 @@ class TrafficGenerator:
         self._sender_thread.join()
         self._pool.shutdown()
         self._record_event("over")
-        return self._events + self._write_verifier.verify(self.writes, self.endpoint)
+        return self._events + self._write_verifier.verify(self.writes, self._balancer)
 
     def send_writes(self) -> None:
         """Send each kind of write once, out of turn, so that even a rare one meets a fault."""
@@ -85,6 +87,8 @@ class TrafficGenerator:
             failure_times = (sent_at for sent_at, is_answered in self._outcomes.copy() if not is_answered)
             shown_at = max([self._recovery_start_time, *failure_times]) + scale_seconds(RECOVERED_TRAFFIC_SECONDS)
             self._events.append(Event(min(shown_at, time.monotonic()), RECOVERY_SHOWN_EVENT, "", {}))
+            # An answer that was open on a node without power fails only at its timeout.
+            wait(self._open_requests.copy())
         wait_while(
             lambda: needs_more_traffic(build_history(self._events.copy()), baseline, promises, self._request_mix.rate),
             Deadline(scale_seconds(MAX_TRAFFIC_SECONDS)),
@@ -117,10 +121,11 @@ class TrafficGenerator:
             again=True,
             write=bool(probe.read_back_call),
         )
-        self._pool.submit(self._send, request_label, template, probe)
+        self._open_requests.add(future := self._pool.submit(self._send, request_label, template, probe))
+        future.add_done_callback(self._open_requests.discard)
 
     def _send(self, request_label: str, template: RequestTemplate, probe: Probe) -> None:
-        sent_at, response = time.monotonic(), probe.send(self.endpoint)
+        sent_at, response = time.monotonic(), probe.send(self._balancer)
         self._outcomes.append((sent_at, probe.accepts(response)))
         if probe.read_back_call:
             self.writes.append(SentWrite(request_label, template, probe, response))

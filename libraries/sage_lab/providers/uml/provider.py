@@ -74,6 +74,7 @@ class UmlProvider(ContainerProvider):
         Capability.SNAPSHOT: "User Mode Linux cannot save its memory; reboot instead, which takes seconds",
         Capability.OTHER_RAY: "the machines can run only the Ray release in their box",
     }
+    keeps_unsynced_writes = False
     acceleration = "User Mode Linux"
     machines_per_cpu = 2  # system calls are slow, so Ray's timers use much CPU even on an idle node
     boot_timeout: ClassVar[float] = 180.0

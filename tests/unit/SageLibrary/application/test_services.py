@@ -11,6 +11,7 @@ import pytest
 from sage_results.recording.events import Event
 from sage_results.recording.verdict import WrongResultError
 from SageLibrary.application.services.access_log import strip_successful_requests
+from SageLibrary.application.services.balancer import Balancer
 from SageLibrary.application.services.capacity import describe_congestion, describe_overload
 from SageLibrary.application.services.read_back import WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
@@ -82,7 +83,7 @@ class Echo(BaseHTTPRequestHandler):
 def server():
     with ThreadingHTTPServer(("127.0.0.1", 0), Echo) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        yield server.server_address
+        yield Balancer({"head": server.server_address})
         server.shutdown()
 
 

@@ -15,6 +15,7 @@ import pytest
 from sage_cli.waiting import Deadline, poll
 from sage_results.recording.events import Event
 from SageLibrary.application.services import probe
+from SageLibrary.application.services.balancer import Balancer
 from SageLibrary.application.services.read_back import WriteVerifier
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.stream import Stream
@@ -72,15 +73,15 @@ def ask(server, chunks, kind=EVENTS, call="POST /", **settings):
     """Return the outcome of one request, and its response."""
     server.chunks, server.kind = chunks, kind
     request = probe.Probe(HttpCall.parse(call), **settings)
-    if not request.accepts(response := request.send(server.server_address)):
+    if not request.accepts(response := request.send(Balancer({"head": server.server_address}))):
         return "failed", response
     return "wrong" if request.describe_response_problem(response) else "right", response
 
 
 def record_traffic(server, chunks, kind):
     server.chunks, server.kind, start_time = chunks, kind, time.monotonic()
-    mix, address = RequestMix({"ask": "POST /", "rate": 100}, Path()), server.server_address
-    traffic = TrafficGenerator(mix, address, WriteVerifier([], address))
+    mix, balancer = RequestMix({"ask": "POST /", "rate": 100}, Path()), Balancer({"head": server.server_address})
+    traffic = TrafficGenerator(mix, balancer, WriteVerifier([], balancer))
     poll(lambda: mix.templates[0].probe_count > 2, Deadline(30), interval_seconds=0.01)
     return start_time, traffic.stop()
 

@@ -14,6 +14,7 @@ import pytest
 from sage_results.recording.recording import Fault
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from SageLibrary.application.services import read_back
+from SageLibrary.application.services.balancer import Balancer
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.services.summary import summarize_service_test
 from SageLibrary.application.services.survival import ServedApplication
@@ -53,9 +54,10 @@ def judged(monkeypatch):
 
     def run(read, faults=(), **behaviour):
         mix = RequestMix({"ask": "POST /", "body": "{{unique}}", "read_back": read, "rate": 0.01}, Path())
-        reader = read_back.WriteVerifier(mix.templates_with_read_back, server.server_address)
+        balancer = Balancer({"head": server.server_address})
+        reader = read_back.WriteVerifier(mix.templates_with_read_back, balancer)
         vars(server).update(behaviour)
-        events = TrafficGenerator(mix, server.server_address, reader).stop()
+        events = TrafficGenerator(mix, balancer, reader).stop()
         return evaluate_history(
             build_history(
                 [

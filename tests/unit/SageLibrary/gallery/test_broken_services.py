@@ -406,13 +406,36 @@ class AnswersWith(Shop):
 @pytest.mark.parametrize("answer", [(500, "the engine is dead"), (200, "coffee")])
 def test_a_broken_replica_behind_another_proxy_fails_the_row(answer, tmp_path, monkeypatch):
     shop, arguments = AnswersWith(200, "tea"), {"ask": "GET /item", "expect": "tea"}
-    (violation,) = run_row(shop, arguments, [], tmp_path, monkeypatch, other_shop=AnswersWith(*answer)).violations
-    assert answer[1] in str(violation)
-    assert "through the proxy of worker-1" in str(violation)
+    evaluation = run_row(shop, arguments, [], tmp_path, monkeypatch, other_shop=AnswersWith(*answer))
+    assert answer[1] in evaluation.format_violations()
 
 
 def test_a_sound_replica_behind_another_proxy_is_asked_and_passes(tmp_path, monkeypatch):
     shop, other_shop = AnswersWith(200, "tea"), AnswersWith(200, "tea")
     evaluation = run_row(shop, {"ask": "GET /item", "expect": "tea"}, [], tmp_path, monkeypatch, other_shop=other_shop)
     assert not evaluation.violations
-    assert other_shop.request_count == 12
+    assert other_shop.request_count >= len(evaluation.history.requests) / 2
+
+
+def test_no_promise_holds_if_the_target_served_no_request(tmp_path, monkeypatch):
+    evaluation = run_row(Shop(), {}, ["lose nothing"], tmp_path, monkeypatch, idle_message="no request reached Shop")
+    assert [(one.promise, one.state) for one in evaluation.results] == [("meet the fault", "not shown")]
+    assert evaluation.inconclusive_reason == "no request reached Shop"
+
+
+@pytest.mark.parametrize(
+    ("shop", "row", "state"),
+    [
+        (Shop, {}, "not shown"),
+        (Shop, {"has_dependency": False}, "not shown"),
+        (Shop, {"is_container": False}, "held"),
+        (Shop, {"store": "spare"}, "held"),
+        (Shop, {"fault": "reboot"}, "held"),
+        (AcknowledgesDuringOutage, {}, "broken"),
+    ],
+)
+def test_a_containers_power_cut_cannot_show_that_the_store_syncs(shop, row, state, tmp_path, monkeypatch):
+    row = {"fault": "power cut", "store": "head", **row}
+    evaluation = run_row(shop(), WRITES, [LOSE, "duplicate no write"], tmp_path, monkeypatch, **row)
+    states = {result.promise: result.state for result in evaluation.results}
+    assert (states[LOSE], states["duplicate no write"]) == (state, "held")

@@ -1,0 +1,67 @@
+"""Find out whether a fault's target serves some of a service's traffic."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Sequence
+
+from sage_cli.waiting import Deadline, poll
+from sage_lab.providers import Machine
+from SageLibrary.application.components import DEPLOYMENT_KIND, Component
+from SageLibrary.application.services.balancer import Balancer
+from SageLibrary.application.staging import NODE_SCRIPTS_DIRECTORY
+from SageLibrary.ray_processes import NON_APPLICATION_TITLE_PATTERN, list_replica_deployment_names
+from SageLibrary.waiting import scale_seconds
+
+SAMPLE_SECONDS, POLL_SECONDS = 1.0, 0.05
+MIN_WAIT_SECONDS, MAX_WAIT_SECONDS, REQUESTS_PER_PROXY = 10.0, 120.0, 3
+
+
+def is_running_application_code(node: Machine) -> bool:
+    """Return whether a node has a replica or an actor, or runs a task. A task that has ended does not count."""
+    return _sees_title(node, f"(?!{NON_APPLICATION_TITLE_PATTERN})")
+
+
+def describe_idle_target(
+    nodes: Sequence[Machine], names: Collection[str], balancer: Balancer, lowest_rate: float
+) -> str:
+    """Wait until one of the nodes serves a request. Return an empty string, or a message if none does.
+
+    ``names`` are the deployments or actors that the row aims at. ``lowest_rate`` is that of the rarest request.
+    """
+    seconds = REQUESTS_PER_PROXY * len(balancer.endpoints) / lowest_rate
+    seconds = scale_seconds(min(max(seconds, MIN_WAIT_SECONDS), MAX_WAIT_SECONDS))
+    if poll(
+        lambda: any(_is_serving(node, names, balancer) for node in nodes),
+        Deadline(seconds),
+        interval_seconds=scale_seconds(POLL_SECONDS),
+    ):
+        return ""
+    idle = sorted({name for node in nodes for name in _list_aimed_deployments(node, names)})
+    return (
+        f"no request reached {' or '.join(idle) or 'the service'} on {', '.join(node.name for node in nodes)} "
+        f"in {seconds:.0f} s before the fault; send a request that needs it, or choose another target"
+    )
+
+
+def _is_serving(node: Machine, names: Collection[str], balancer: Balancer) -> bool:
+    if deployments := _list_aimed_deployments(node, names):
+        # A replica's title names the method that it runs, whatever its logging, and also for a call through a handle.
+        if _sees_title(node, rf"ServeReplica:.*:({'|'.join(map(re.escape, deployments))})\.(.*\.)?handle_request"):
+            return True
+        if names:
+            return False
+    if node.role == "head":  # it is also Serve's controller, so a fault there is a test without any replica
+        return node.name in balancer.used_nodes
+    # Another actor may work for the service between its requests, as one that renews a lease does.
+    return not deployments and _sees_title(node, f"(?!ServeReplica:|{NON_APPLICATION_TITLE_PATTERN})")
+
+
+def _list_aimed_deployments(node: Machine, names: Collection[str]) -> list[str]:
+    deployments = (Component(DEPLOYMENT_KIND, name) for name in list_replica_deployment_names(node))
+    return [deployment.name for deployment in deployments if not names or any(map(deployment.is_actor, names))]
+
+
+def _sees_title(node: Machine, pattern: str) -> bool:
+    script = (NODE_SCRIPTS_DIRECTORY / "await_work.py").read_text("utf-8")
+    return not node.run([node.python, "-S", "-c", script, pattern, str(scale_seconds(SAMPLE_SECONDS))]).returncode
