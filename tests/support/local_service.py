@@ -123,7 +123,7 @@ def run_row(
         {"db": MagicMock(node=SimpleNamespace(name=store, cluster_address=""))} if has_dependency else {}
     )
     context.lab.keeps_unsynced_writes = is_container
-    context.lab.nodes = [SimpleNamespace(name="head", role="head")]
+    context.machines = [SimpleNamespace(name="head", role="head")]
     context.timeline.test_start_time = time.monotonic()
     context.timeline.get_recording.return_value.faults = faults
 

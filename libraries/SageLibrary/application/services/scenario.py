@@ -183,12 +183,13 @@ class ServiceScenario:
 
     def _await_use_of_targets(self) -> None:
         """Wait until each fault's target serves a request, and record if not. A dependency has its own check."""
-        row, lab, lowest_rate = self._row, self._context.lab, self._service.request_mix.lowest_rate
+        row, machines, lowest_rate = self._row, self._context.machines, self._service.request_mix.lowest_rate
         dependency_nodes = {server.node.name for server in self._context.dependencies.values()}
         named_targets = (target for _, target in row.faults.pair_with_targets(self._named_target))
         for (fault, target), named in zip(row.faults.pair_with_targets(row.target), named_targets, strict=True):
             names = [row.actor] if row.actor and get_traits(fault).hits_one_actor else named.actors
-            nodes = [lab.node(name) for name in target.nodes(lab.nodes) if name not in dependency_nodes]
+            ray_nodes = set(target.nodes(machines)) - dependency_nodes
+            nodes = [node for node in machines if node.name in ray_nodes]
             if nodes and (message := describe_idle_target(nodes, names, self._balancer, lowest_rate)):
                 self._record_event(history.TARGET_IDLE_EVENT, message=message)
 
