@@ -22,7 +22,7 @@ from sage_results.recording.verdict import (
     WrongResultError,
 )
 from SageLibrary.context import Context
-from SageLibrary.managers.by_command import ManagersError
+from SageLibrary.managers.choice import DEFAULT_MANAGER_MODULE, get_selected_manager
 from SageLibrary.observers.host_stall import StallMonitor
 from SageLibrary.work.judge import WorkloadEvaluation
 
@@ -31,9 +31,9 @@ TIMEOUT_MESSAGE_PATTERN = re.compile(
     r"no heartbeat",
     re.IGNORECASE,
 )
-"""Matches the timeout messages of cluster managers and Ray, but not the name of a setting.
+"""Matches the timeout messages of outside managers, but not the name of a setting.
 
-Managers report a node's error only as text, and those that run external commands have nothing else.
+Outside managers may have only text. Ours say in their errors and results whether a time limit was missed.
 """
 MIN_STARVED_FRACTION_OF_STEP = 0.4
 """The minimum fraction of a step's duration that CPU starvation must cover to explain its timeout."""
@@ -58,14 +58,19 @@ def classify_error(error: Exception) -> Exception:
 
 def make_operation_error(message: str, result: OperationResult) -> AssertionError:
     """Return an error with ``message`` for a failed operation: a DeadlineError if the managers report a timeout."""
-    return (DeadlineError if TIMEOUT_MESSAGE_PATTERN.search(result.message) else AssertionError)(message)
+    timed_out = (isinstance(result, OperationResult) and result.timed_out) or _is_outside_timeout(result.message)
+    return (DeadlineError if timed_out else AssertionError)(message)
 
 
 def is_timeout_error(error: Exception) -> bool:
     """Return whether an error reports a missed time limit."""
     return isinstance(error, DeadlineError | TimeoutError) or (
-        isinstance(error, SageError | ManagersError) and bool(TIMEOUT_MESSAGE_PATTERN.search(str(error)))
+        isinstance(error, SageError) and (error.timed_out or _is_outside_timeout(str(error)))
     )
+
+
+def _is_outside_timeout(message: str) -> bool:
+    return get_selected_manager() != DEFAULT_MANAGER_MODULE and bool(TIMEOUT_MESSAGE_PATTERN.search(message))
 
 
 def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_seconds: float) -> Exception:

@@ -14,7 +14,7 @@ from sage_cluster.config.environment import (
 )
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import DeploymentError, NodeError, RefusedError, SshError
-from sage_cluster.model import NodeResult, OperationResult
+from sage_cluster.model import NodeResult, OperationResult, combine_error_kinds
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.provisioning.environments.image import has_moved_tag
 from sage_cluster.provisioning.environments.selection import (
@@ -139,22 +139,20 @@ class EnvironmentRollout:
             )
         else:
             return
-        raise NodeError("\n".join([*(result.error for result in self._failures_by_node.values()), outcome_text]))
+        failure = OperationResult("prepare", tuple(self._failures_by_node.values()))
+        raise NodeError(f"{failure.message}\n{outcome_text}", timed_out=failure.timed_out)
 
-    def _find_rollback_reasons(self, results: Sequence[OperationResult]) -> list[str]:
+    def _find_rollback_reasons(self, results: Sequence[OperationResult]) -> Sequence[NodeResult | OperationResult]:
         relevant_results = results if self._should_check else results[:1]
         errors = [
-            node.error
-            for result in relevant_results
-            for node in result.failed
-            if node.name not in self._failures_by_node
+            node for result in relevant_results for node in result.failed if node.name not in self._failures_by_node
         ]
-        return errors or [result.error for result in relevant_results if result.error]
+        return errors or [result for result in relevant_results if result.error]
 
     def _roll_back(
         self,
         previous_environment: str,
-        reasons: Sequence[str],
+        reasons: Sequence[NodeResult | OperationResult],
         start_cluster: ClusterAction,
         stop_cluster: ClusterAction,
     ) -> list[OperationResult]:
@@ -170,4 +168,6 @@ class EnvironmentRollout:
             where="cluster",
             fix="correct the cause and restart, or restore the image or cluster.python_version and cluster.ray_version",
         )
-        return [*results, OperationResult("change environment", error="\n".join([*reasons, str(rollback_error)]))]
+        message = "\n".join([*(reason.error for reason in reasons), str(rollback_error)])
+        kind = combine_error_kinds(reason.error_kind for reason in reasons)
+        return [*results, OperationResult("change environment", error=message, error_kind=kind)]

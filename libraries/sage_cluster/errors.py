@@ -4,13 +4,33 @@ from __future__ import annotations
 
 import traceback
 from pathlib import Path
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
 from sage_cli.errors import ExplainedError
+
+if TYPE_CHECKING:
+    from sage_cluster.model import ErrorKind
 
 
 class SageError(ExplainedError):
     """A cluster operation failed."""
+
+    _timed_out = False
+
+    def __init__(self, what: str, *, where: str = "", fix: str = "", timed_out: bool = False) -> None:
+        super().__init__(what, where=where, fix=fix)
+        self._timed_out |= timed_out
+
+    @property
+    def timed_out(self) -> bool:
+        """Whether a time limit was missed, here or in the error that this one was raised from."""
+        cause = self.__cause__
+        return self._timed_out or (cause.timed_out if isinstance(cause, SageError) else isinstance(cause, TimeoutError))
+
+    @property
+    def kind(self) -> ErrorKind:
+        """The ``error_kind`` of a result with this error."""
+        return "timeout" if self.timed_out else ""
 
 
 class ConfigError(SageError, ValueError):
@@ -43,6 +63,8 @@ class ConnectionRefusedByHostError(SshError):
 
 class ConnectTimeoutError(SshError):
     """The node did not answer within the connect timeout."""
+
+    _timed_out = True
 
 
 class ConnectionLostError(SshError):
@@ -87,6 +109,8 @@ class HostKeyChangedError(SshError):
 
 class CommandTimeoutError(SshError):
     """A command on a cluster node timed out."""
+
+    _timed_out = True
 
 
 class NodeError(SageError):

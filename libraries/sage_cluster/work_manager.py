@@ -30,6 +30,7 @@ from sage_cluster.on_node.declared_work.work_packages import CHUNK_ENV_KEY, stor
 from sage_cluster.on_node.protocol import ApplyWorkSpec, FailedJob, FailedJobs, JobRetrySpec, PackageUploadSpec
 from sage_cluster.provisioning.releases import ReleaseTracker
 from sage_cluster.steps.application_pin import ApplicationPinner
+from sage_cluster.steps.application_watch import STARTING_STATES
 
 if TYPE_CHECKING:
     from sage_cluster.deployment.archive import Archive
@@ -110,7 +111,7 @@ class WorkManager:
             )
         except (ConfigError, DeploymentError, NodeError, SshError) as error:
             self._context.report("work", "starting failed")
-            return OperationResult(START_WORK_LABEL, error=str(error))
+            return OperationResult(START_WORK_LABEL, error=str(error), error_kind=error.kind)
         self._coordinator.record_intent({WORK_DIGEST_KEY: digest})
         self._coordinator.record_applied_edits(lambda key: key[0] in JOB_AND_SERVE_SECTIONS)
         self._context.report("work", "running" if all(status.is_well for status in statuses) else "starting failed")
@@ -253,5 +254,6 @@ def _to_node_result(status: WorkStatus, elapsed_seconds: float) -> NodeResult:
         f"Ray calls it {status.state}: {status.message or 'no reason given'}",
         where=name,
         fix=FAILURE_ADVICE_BY_WORKLOAD_KIND[status.kind],
+        timed_out=status.state in ("PENDING", *STARTING_STATES),
     )
-    return NodeResult(name, False, "starting", elapsed_seconds, str(error))
+    return NodeResult(name, False, "starting", elapsed_seconds, str(error), error_kind=error.kind)

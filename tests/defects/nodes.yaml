@@ -1,7 +1,7 @@
 # Queries to nodes, and how their answers are combined.
 - name: one node's error is the last word
   file: parallel.py
-  find: "            return NodeResult(node.name, False, running_phase, time.monotonic() - start_time, str(reported_error))"
+  find: "            elapsed = time.monotonic() - start_time"
   put: "            raise"
   harm: The result does not say what became of the other nodes.
   caught_by: lifecycle / One Unreachable Worker Holds Up No Other

@@ -48,7 +48,7 @@
   caught_by: command-line / Workers Keep Running When A Restart Cannot Reach The Head
 - name: errors that belong to no node are lost
   file: operations/operations.py
-  find: errors.append(str(error))
+  find: failures.append(OperationResult(label, error=str(error), error_kind=error.kind))
   put: pass
   harm: A restart that did nothing, as the head did not answer, and a start without its supervisor are called done.
   caught_by: command-line / Workers Keep Running When A Restart Cannot Reach The Head

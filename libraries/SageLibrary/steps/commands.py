@@ -94,4 +94,6 @@ def parse_operation_result(output: str, command: str, fallback_error: str) -> Op
     if "nodes" not in result:
         return OperationResult(command, error=result["error"])
     nodes = tuple(NodeResult(**node) for node in result["nodes"])
-    return OperationResult(result["operation"], nodes, result["elapsed"], result["error"], result["dry_run"])
+    return OperationResult(
+        result["operation"], nodes, result["elapsed"], result["error"], result["dry_run"], result["error_kind"]
+    )

@@ -275,6 +275,7 @@ class NodeSession(Generic[ResponseT]):
                 f"the node sent no heartbeat for {HEARTBEAT_TIMEOUT_SECONDS:g} s",
                 where=self._node.name,
                 fix="check that the node is up and reachable, then try again: what arrived is kept",
+                timed_out=True,
             )
         elif self._deadline.has_expired():
             raise self._make_timeout_error()

@@ -73,7 +73,7 @@ def run_tool(
         )
     except subprocess.TimeoutExpired as error:
         raise DeploymentError(
-            f"could not {task_description} within {TOOL_TIMEOUT_SECONDS:g} s", fix="try again later"
+            f"could not {task_description} within {TOOL_TIMEOUT_SECONDS:g} s", fix="try again later", timed_out=True
         ) from error
     except (OSError, ValueError) as error:
         fix = f"correct or unset {FETCH_PREFIX_VARIABLE}" if prefix else error_advice

@@ -71,16 +71,17 @@ def parse_answer(node_function: Callable[[SpecT], ResponseT], answer_json: str, 
     return_type = getattr(protocol, node_function.__annotations__["return"])
     answer = parse_answer_as_type(protocol.ErrorResponse | return_type, answer_json, node_name)
     if "kind" in answer:
+        timed_out = answer.get("timed_out", False)
         if answer["kind"] == RayStartFailedError.__name__:
             fix_advice = (
                 answer.get("advice") or f"see 'sage-cluster logs {node_name}', correct the cause, then start again"
             )
-            raise RayStartError(answer["problem"], where=node_name, fix=fix_advice)
+            raise RayStartError(answer["problem"], where=node_name, fix=fix_advice, timed_out=timed_out)
         if answer["kind"] == InputLostError.__name__:
             raise RemoteStdinConsumedError(
                 answer["problem"], where=node_name, fix="restrict that to interactive shells"
             )
-        raise NodeError(answer["problem"], where=node_name)
+        raise NodeError(answer["problem"], where=node_name, timed_out=timed_out)
     return cast(ResponseT, answer)
 
 

@@ -155,6 +155,7 @@ def _exchange_keys(target: Target, transport: ClientTransport, timeout_seconds: 
         f"the SSH handshake did not end within {timeout_seconds:g} s",
         where=str(target),
         fix="check whether the node or this machine is overloaded, or raise ssh.connect_timeout",
+        timed_out=True,
     )
 
 

@@ -91,7 +91,7 @@ class ApplicationWatch:
                 return applications
             name, need, message = waits[0]
             if pending and deadline.has_expired():
-                raise _make_error(name, f"waited {timeout:g} s (work.timeout) for {need}", message)
+                raise _make_error(name, f"waited {timeout:g} s (work.timeout) for {need}", message, timed_out=True)
             if shown != (text := f"waiting for {name}: {need}"):
                 self._context.report("work", shown := text)
             self._context.coordinator.check_lease_held()
@@ -140,10 +140,11 @@ def _list_incomplete(applications: Collection[ServeApplication], names: Collecti
     ]
 
 
-def _make_error(name: str, problem: str, message: str) -> WorkNotBackError:
+def _make_error(name: str, problem: str, message: str, *, timed_out: bool = False) -> WorkNotBackError:
     return WorkNotBackError(
         f"{problem}: {message or 'Serve gives no reason'}",
         where=name,
+        timed_out=timed_out,
         fix="correct the changed setting or release ('sage-cluster deploy --rollback'), and repeat the command; "
         "with --no-check it waits only for the replicas that run then",
     )

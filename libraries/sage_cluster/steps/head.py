@@ -50,16 +50,19 @@ def start_head(
     request = replace(
         request, recover=request.recover and config.recovery.keep_workers, peer_hosts=select_peer_hosts(config)
     )
-    is_newly_started, dashboard_problem = False, ""
+    is_newly_started, outcome = False, OperationResult("start head")
 
     def start_and_verify_head(head: RayNode) -> dict[str, object]:
-        nonlocal is_newly_started, dashboard_problem
+        nonlocal is_newly_started, outcome
         prepared = Preparation(context).prepare_start(head, kind)
         context.nodes.download_token_if_missing(head)
         start_reply = _start_ray(context, prepared.node, request, on_stage)
         is_newly_started = not start_reply["already_running"]
-        if start_reply["node_id"] not in {row["node_id"] for row in start_reply["nodes"] if row["state"] == "ALIVE"}:
-            raise NodeError("the head started, but Ray does not call it ALIVE", where=head.name)
+        state = {row["node_id"]: row["state"] for row in start_reply["nodes"]}.get(start_reply["node_id"])
+        if state != "ALIVE":
+            raise NodeError(
+                "the head started, but Ray does not call it ALIVE", where=head.name, timed_out=state is None
+            )
         details = {key: value for key, value in start_reply.items() if key not in {"nodes", "dashboard"}}
         if start_reply.get("has_token") is False:
             details["warnings"] = [
@@ -70,7 +73,8 @@ def start_head(
             try:
                 details["dashboard"] = check_dashboard(head, start_reply["dashboard"])["url"]
             except NodeError as error:
-                details["problem"] = dashboard_problem = str(error)
+                details["problem"] = str(error)
+                outcome = replace(outcome, error=str(error), error_kind=error.kind)
         if uses_current_settings(head, start_reply):
             applied_config_sections = (
                 SECTIONS_AFFECTING_HEAD if config.workers else (*SECTIONS_AFFECTING_HEAD, *SECTIONS_AFFECTING_WORKERS)
@@ -84,9 +88,7 @@ def start_head(
     (result,) = run_on_nodes(
         context, [get_head_node(config)], start_and_verify_head, running_phase="starting", success_phase="running"
     )
-    return HeadStartResult(
-        OperationResult("start head", (result,), error=dashboard_problem), result.success, is_newly_started
-    )
+    return HeadStartResult(replace(outcome, nodes=(result,)), result.success, is_newly_started)
 
 
 def _start_ray(
@@ -109,5 +111,6 @@ def check_dashboard(head: RayNode, dashboard: DashboardStatus) -> DashboardStatu
             f"the dashboard at {dashboard['url']} does not answer: {dashboard['problem']}",
             where=head.name,
             fix="check dashboard.log: sage-cluster logs head --log dashboard.log",
+            timed_out=dashboard.get("timed_out", False),
         )
     return dashboard

@@ -51,7 +51,12 @@ class DryRunPlanner:
             error = "it would not be started, because the head would not start"
             return (
                 head_result,
-                *(NodeResult(node.name, False, CHECKING_PHASE, error=f"{node.name}: {error}") for node in workers),
+                *(
+                    NodeResult(
+                        node.name, False, CHECKING_PHASE, error=f"{node.name}: {error}", error_kind="consequence"
+                    )
+                    for node in workers
+                ),
             )
         if not head_plan["command"]:
             return (head_result, *self.plan_worker_start(workers))

@@ -59,7 +59,10 @@ class RollingRestart:
         try:
             alive_names = {row["node_name"] for row in self._query_alive_nodes()[1]}
         except SageError as error:
-            return tuple(NodeResult(node.name, False, RESTART_NOT_BEGUN_PHASE, error=str(error)) for node in workers)
+            return tuple(
+                NodeResult(node.name, False, RESTART_NOT_BEGUN_PHASE, error=str(error), error_kind=error.kind)
+                for node in workers
+            )
         skipped_names = set(names_to_skip_if_down) - alive_names
         selected = [node for node in workers if node.name not in skipped_names]
         results: dict[str, NodeResult] = {}
@@ -77,10 +80,13 @@ class RollingRestart:
             failure = WorkNotBackError(f"{error.what}\n{outcome}", where=error.where, fix=error.fix)
             reason, others = (
                 f"{error.where} did not return",
-                [NodeResult(error.where, False, "starting", error=str(failure))],
+                [NodeResult(error.where, False, "starting", error=str(failure), error_kind=error.kind)],
             )
         except (NodeError, SshError) as error:
-            reason, others = "the roll was cut short", [NodeResult("work", False, "waiting", error=str(error))]
+            reason, others = (
+                "the roll was cut short",
+                [NodeResult("work", False, "waiting", error=str(error), error_kind=error.kind)],
+            )
         return (
             *(results.get(node.name) or make_skipped_result(node.name, reason, advice) for node in selected),
             *others,
@@ -116,7 +122,10 @@ class RollingRestart:
                     (node,) = get_worker_nodes_by_name(self._context.config.load(), [changed.pop()])
                     result = self._restart_worker(node, (), partial(reversal.restore_release, node.name, changed))
                     error = result.error or f"{node.name}: it has its former release and settings again"
-                    results[node.name] = replace(result, success=False, phase="putting back", error=error)
+                    kind = "consequence" if result.success else result.error_kind
+                    results[node.name] = replace(
+                        result, success=False, phase="putting back", error=error, error_kind=kind
+                    )
                     if not result.success:
                         return f"the roll has stopped, and {node.name} could not be put back"
                     if not self._guard.is_update_pending:  # otherwise these workers were down, and have no replica
@@ -164,7 +173,7 @@ class RollingRestart:
                 0
             ]
         except SageError as error:
-            result = NodeResult(node.name, False, "restarting", error=str(error))
+            result = NodeResult(node.name, False, "restarting", error=str(error), error_kind=error.kind)
         elapsed_seconds = time.monotonic() - start_time
         if result.success:
             self._context.journal.record("back", node=node.name, seconds=round(elapsed_seconds, 3))
@@ -193,4 +202,4 @@ def make_skipped_result(node_name: str, reason: str, advice: str = WORKER_DOWN_A
     ``reason`` describes that problem, for example "worker-2 is away".
     """
     error = f"{node_name}: not restarted, because {reason}" + (f"\n  -> {advice}" if advice else "")
-    return NodeResult(node_name, False, RESTART_NOT_BEGUN_PHASE, error=error)
+    return NodeResult(node_name, False, RESTART_NOT_BEGUN_PHASE, error=error, error_kind="consequence")

@@ -8,7 +8,7 @@ from dataclasses import replace
 from sage_cluster.config.definition import SECTIONS_AFFECTING_WORKERS, WORKER_ENTRY_SECTION
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SageError, SshError
-from sage_cluster.model import NodeResult, NodeState, NodeStatus
+from sage_cluster.model import ErrorKind, NodeResult, NodeState, NodeStatus
 from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.fingerprint import uses_current_settings
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
@@ -115,7 +115,7 @@ class WorkerSteps:
             )
         except (NodeError, SshError) as error:
             problem = f"the head does not say whether it joined: {error}"
-            return tuple(_mark_join_failed(result, problem, head_answered=False) for result in results)
+            return tuple(_mark_join_failed(result, problem, error.kind, head_answered=False) for result in results)
         # Ray would still schedule tasks on workers that the head cannot reach, and those tasks would hang.
         workers_unreachable_from_head = [
             worker
@@ -241,6 +241,9 @@ class WorkerSteps:
                 f"it cannot be drained while the head does not answer: {head_problem}",
                 where=node.name,
                 fix=f"try again when it does, or end its work first: sage-cluster worker stop {node.name}",
+                timed_out=head_probe.timed_out
+                if isinstance(head_probe, SageError)
+                else head_probe.get("ray_timed_out", False),
             )
         if status.ray_state == "ALIVE" and not isinstance(head_probe, SageError) and head_probe["raylet"]:
             return status, head_probe["raylet"]["address"]
@@ -304,6 +307,7 @@ class WorkerSteps:
                 f"it was drained, but still has work after {timeout:g} s",
                 where=node.name,
                 fix="stop its jobs, stop Ray on that machine, or add it to the configuration",
+                timed_out=True,
             )
         warnings = describe_drain(self._context, node.name, work, is_drained=True)
         return {"drained": True, "warnings": warnings} if warnings else {"drained": True}
@@ -336,12 +340,18 @@ def _verify_join(
         f"{ray_node_info['state']}: {ray_node_info['state_message']}" if ray_node_info else "nothing"
     )
     return _mark_join_failed(
-        result, f"its raylet started, but Ray does not call it ALIVE; Ray says {ray_state_description}"
+        result,
+        f"its raylet started, but Ray does not call it ALIVE; Ray says {ray_state_description}",
+        "" if ray_node_info else "timeout",
     )
 
 
-def _mark_join_failed(result: NodeResult, problem: str, *, head_answered: bool = True) -> NodeResult:
+def _mark_join_failed(
+    result: NodeResult, problem: str, kind: ErrorKind = "", *, head_answered: bool = True
+) -> NodeResult:
     if not result.success:
         return result
     details = {**result.details, "head_answered": head_answered}
-    return replace(result, success=False, phase="joining", error=f"{result.name}: {problem}", details=details)
+    return replace(
+        result, success=False, phase="joining", error=f"{result.name}: {problem}", details=details, error_kind=kind
+    )

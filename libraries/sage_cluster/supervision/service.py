@@ -209,7 +209,7 @@ class HeadService:
         nodes = [self._head, *get_worker_nodes(config)]
         results = self._update_authorized_keys(nodes, service_info["key"], "authorising its key", "key authorised")
         if not results[0].success:
-            raise NodeError(results[0].error)
+            raise NodeError(results[0].error, timed_out=results[0].error_kind == "timeout")
         config_data = self._build_config_data()
         ssh_paths = {
             "key_path": f"{directory}/{home.SSH_KEY_FILE_NAME}",

@@ -41,7 +41,9 @@ def test_a_fault_lasts_longer_on_slow_nodes_without_a_supervisor_too(context, mo
     monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 3.0)
     monkeypatch.setattr(FaultKeywords, "raylets", lambda _: {})
     monkeypatch.setattr(FaultKeywords, "_check_task", lambda *_: None)
-    monkeypatch.setattr(FaultKeywords, "_inject_fault_without_supervisor", lambda *given: durations.append(given[3]))
+    monkeypatch.setattr(
+        FaultKeywords, "_inject_fault_without_supervisor", lambda *given: durations.append(given[3]) or []
+    )
     FaultKeywords(context).fault_should_be_repaired(FaultKind.FROZEN, Target("worker-1"), timedelta(seconds=5))
     assert durations == [timedelta(seconds=15)]
 
@@ -57,7 +59,7 @@ def test_restarted_nodes_get_a_task_in_each_row_or_on_slow_labs_in_each_table(
     monkeypatch.setattr(faults, "BuiltIn", lambda: SimpleNamespace(get_variable_value=variables.get))
     monkeypatch.setattr(faults, "assert_nodes_run_a_task", lambda _, nodes: checked.append(nodes))
     monkeypatch.setattr(FaultKeywords, "raylets", lambda _: next(raylets))
-    monkeypatch.setattr(FaultKeywords, "_inject_fault_and_await_recovery", lambda *_: ["head: fence"])
+    monkeypatch.setattr(FaultKeywords, "_inject_fault_and_await_recovery", lambda *_: [faults._Repair("head", "fence")])
     keywords = FaultKeywords(context)
     for table in ("first", "first", "second"):
         variables["${TEST NAME}"] = table

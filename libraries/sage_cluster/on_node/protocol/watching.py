@@ -104,6 +104,7 @@ class OptionalProbeFields(TypedDict, total=False):
 
     nodes: FailFastList[RayNodeInfo]
     ray_problem: str
+    ray_timed_out: bool
     clock: float
     versions: RayAndPythonVersions
     warnings: FailFastList[str]

@@ -64,7 +64,11 @@ from sage_cluster.on_node.starting.ray_arguments import (
     WORKER_PORT_RANGE_DEFAULTS,
 )
 from sage_cluster.on_node.starting.resources import get_resource_warnings, increase_open_file_limit
-from sage_cluster.on_node.starting.start_advice import REJECTED_SETTING_PATTERN, get_start_failure_advice
+from sage_cluster.on_node.starting.start_advice import (
+    REJECTED_SETTING_PATTERN,
+    TIMEOUT_ERROR_PATTERN,
+    get_start_failure_advice,
+)
 from sage_cluster.on_node.starting.versions import versions_from_environ, versions_to_environ
 from sage_cluster.on_node.system import cgroups
 from sage_cluster.on_node.system.interfaces import build_network_variables, get_gloo_variables
@@ -134,9 +138,10 @@ Tasks inherit these settings.
 class RayStartFailedError(StartError):
     """The `ray start` command failed, and the node has been cleaned up."""
 
-    def __init__(self, message: str, oom_kills_before: int) -> None:
-        super().__init__(message)
-        self.advice = get_start_failure_advice(message, cgroups.count_oom_kills() - oom_kills_before)
+    def __init__(self, message: str, oom_kills_before: int, *, timed_out: bool = False) -> None:
+        oom_kills = cgroups.count_oom_kills() - oom_kills_before
+        super().__init__(message, timed_out=timed_out and not oom_kills)
+        self.advice = get_start_failure_advice(message, oom_kills)
 
 
 @with_node_lock_unless_outdated
@@ -164,6 +169,8 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
         if spec["dashboard"]
         else None
     )
+    if dashboard and not is_dashboard_up_or_dead(dashboard):
+        dashboard["timed_out"] = True
     warnings = [
         *result.get("warnings", ()),
         *default_address.write_address_file(join_host_port(address, spec["head_port"])),
@@ -270,7 +277,9 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
     force_stop(temp_dir)
     remove_token(temp_dir)
     raise RayStartFailedError(
-        f"'ray start' succeeded, but no raylet runs in {temp_dir}{fatal_log_text}{log_tails}", oom_kills_before
+        f"'ray start' succeeded, but no raylet runs in {temp_dir}{fatal_log_text}{log_tails}",
+        oom_kills_before,
+        timed_out=bool(TIMEOUT_ERROR_PATTERN.search(fatal_log_text)),
     )
 
 
@@ -473,6 +482,7 @@ def _run_ray_start(
             problem = _await_agents(temp_dir, deadline)
         if not problem:
             return
+        is_late = time.monotonic() >= deadline
         output.seek(0)
         output_text = output.read().decode(errors="replace").strip()
     error_lines, log_tails = _read_fatal_log_lines(temp_dir), _read_log_tails(temp_dir)
@@ -484,7 +494,10 @@ def _run_ray_start(
     ):  # If the check confirms that Ray rejects a setting, the error has no traceback and the start is not retried.
         check_arguments(spec, preflight_result.environment, command, is_ray_running=False)
     raise RayStartFailedError(
-        f"'ray start' {problem}{error_lines}\n{_get_last_lines(output_text)}{log_tails}", oom_kills_before
+        f"'ray start' {problem}{error_lines}\n{_get_last_lines(output_text)}{log_tails}",
+        oom_kills_before,
+        # Ray has time limits of its own, and reports them only as text.
+        timed_out=is_late or bool(TIMEOUT_ERROR_PATTERN.search(f"{output_text}\n{error_lines}")),
     )
 
 

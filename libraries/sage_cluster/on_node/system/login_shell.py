@@ -56,6 +56,7 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
         if has_user_commands
         else [os.environ.get("SHELL") or "sh", "-lc", PRINT_ENVIRON_SCRIPT]
     )
+    timed_out = False
     # Use files, not pipes: a background program from a login script would keep a pipe open.
     with open_scratch_file() as stdout_file, open_scratch_file() as stderr_file:
         try:
@@ -70,7 +71,7 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
             stderr_file.seek(0)
             problem = stderr_file.read().decode(errors="replace").strip()[-2000:] if result.returncode else ""
         except (OSError, subprocess.TimeoutExpired) as error:
-            problem = describe_query_error(error)
+            problem, timed_out = describe_query_error(error), isinstance(error, subprocess.TimeoutExpired)
         stdout_file.seek(0)
         shell_output = stdout_file.read().decode(errors="surrogateescape")
     if problem or result.returncode:
@@ -81,7 +82,7 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
             if launcher
             else "a command of setup_commands"
         )
-        raise EnvironmentNotFoundError(f"{failed_step_description} failed: {problem}")
+        raise EnvironmentNotFoundError(f"{failed_step_description} failed: {problem}", timed_out=timed_out)
     entries = shell_output.rpartition(f"\n{ENVIRON_START_MARKER}\n")[2].split("\0")
     return dict(entry.split("=", 1) for entry in entries if "=" in entry)
 

@@ -101,7 +101,7 @@ def _probe_ray_node_list(spec: NodeSpec, gcs: Process | None, foreign_processes:
 
         return {"nodes": query_ray_nodes(spec, gcs.address)}
     except CannotError as error:
-        return {"ray_problem": str(error)}
+        return {"ray_problem": str(error), "ray_timed_out": error.timed_out}
 
 
 def _read_cluster_wide_fields(spec: NodeSpec, head_raylet: Process | None) -> OptionalProbeFields:

@@ -182,9 +182,18 @@ def test_a_result_is_plain_json() -> None:
         "success": True,
         "operation": "stop",
         "nodes": [
-            {"name": "w", "success": True, "phase": "stopped", "elapsed": 1.5, "error": "", "details": {"forced": [4]}}
+            {
+                "name": "w",
+                "success": True,
+                "phase": "stopped",
+                "elapsed": 1.5,
+                "error": "",
+                "details": {"forced": [4]},
+                "error_kind": "",
+            }
         ],
         "elapsed": 2.0,
         "error": "",
         "dry_run": False,
+        "error_kind": "",
     }
