@@ -18,6 +18,7 @@ from sage_lab.providers.registry import DEFAULT_PROVIDER
 from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES
 from sage_lab.state import find_vagrant_project, get_lab_directory, is_lab_complete
 from sage_lab.vagrant_project import VagrantProject
+from SageLibrary.lab_claim import claim_free_lab_name
 from SageLibrary.lab_recovery import recover_lab
 
 PROJECT_TOPOLOGY_RELATIVE_PATH = "resources/topologies/default.yaml"
@@ -46,13 +47,14 @@ def choose_topology(workers: int) -> Topology:
 
 
 def give_pabot_process_its_own_lab() -> None:
-    """Add the number of this process of pabot to the lab's name, unless the name has one already."""
+    """Choose a lab that no other process of pabot is using, unless this process has one already."""
     robot = BuiltIn()
     if not robot.robot_running:
         return
-    if PARALLEL_LABS_VARIABLE not in os.environ and int(robot.get_variable_value("${PABOTNUMBEROFPROCESSES}", 1)) > 1:
-        prefix = os.environ[PARALLEL_LABS_VARIABLE] = default_name()[:29]  # a lab's name has at most 32 characters
-        os.environ["SAGE_LAB"] = f"{prefix}-{robot.get_variable_value('${PABOTEXECUTIONPOOLID}')}"
+    process_count = str(robot.get_variable_value("${PABOTNUMBEROFPROCESSES}", 1))  # no number with --processes all
+    if PARALLEL_LABS_VARIABLE not in os.environ and process_count != "1":
+        prefix = os.environ[PARALLEL_LABS_VARIABLE] = default_name()
+        os.environ["SAGE_LAB"] = claim_free_lab_name(prefix)
 
 
 def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[Lab, bool]:
