@@ -2,24 +2,21 @@
 
 from __future__ import annotations
 
-import json
 import shlex
 import time
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-
-import yaml
 
 from sage_cluster.operations.journal import Journal
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab, LabError
 from sage_lab.faults import events as fault_events
+from sage_results.recording.invocation import mask_secret
 from sage_results.report.failures import LOG_HEADER_PREFIX, TEST_START_MARKER, UNIX_TIME_HEADER_PREFIX
 from sage_results.report.levels import HEALTH_POLL_REGEX
-from SageLibrary.redaction import redact
+from SageLibrary.observers.masked_configuration import MaskedConfiguration
 
 MAX_EVIDENCE_FILE_BYTES = 500_000
 MAX_PROCESS_LINE_LENGTH = 300
@@ -43,6 +40,15 @@ COMMAND_BY_EVIDENCE_FILE = {
     "grep -E '(out|err|log)$' | sort | while read -r log; "
     f'do [ -s "$log" ] && date -r "$log" "+{LOG_HEADER_PREFIX}%F %T $log" && {LOG_TAIL_COMMAND}; done; true',
 }
+OWN_COMMAND_BY_EVIDENCE_FILE = {
+    "processes.txt": "ps -eo pid,ppid,user,stat,etimes,rss,comm --forest; echo; "
+    """ps -U "$(id -u)" -ww -o pid,args | grep -E '/[r]ay/|[r]ay::'; true""",
+    "disk.txt": 'df -h / /dev/shm /tmp; find /tmp -user "$(id -u)" -ls 2>/dev/null | head -n 200',
+    "ray_logs.txt": COMMAND_BY_EVIDENCE_FILE["ray_logs.txt"].replace("-type f", '-type f -user "$(id -u)"'),
+}
+"""The commands for existing machines, which other people use too. They run as the cluster's user, and show only that
+user's files and the command lines of that user's Ray.
+"""
 
 
 @dataclass(frozen=True)
@@ -68,44 +74,61 @@ def collect(
     ``start_time`` is the local monotonic time at which the test began. Ray logs that have not changed since then are
     left out.
     """
+    configuration = MaskedConfiguration(lab.config_path)
+    own_commands = OWN_COMMAND_BY_EVIDENCE_FILE if lab.provider == "static" else {}
 
     def collect_from_node(node: str) -> None:
         (directory / node).mkdir(parents=True, exist_ok=True)
         for name in file_names:
             try:
-                script = COMMAND_BY_EVIDENCE_FILE[name].replace("{seconds}", f"{time.monotonic() - start_time + 1:.0f}")
-                result = lab.run(node, ["sh", "-c", script], timeout=EVIDENCE_COMMAND_TIMEOUT_SECONDS)
+                command = own_commands.get(name, COMMAND_BY_EVIDENCE_FILE[name])
+                script = command.replace("{seconds}", f"{time.monotonic() - start_time + 1:.0f}")
+                result = lab.run(
+                    node,
+                    ["sh", "-c", script],
+                    user="sage" if name in own_commands else "root",
+                    timeout=EVIDENCE_COMMAND_TIMEOUT_SECONDS,
+                )
                 text = result.stdout + result.stderr
             except LabError as error:
                 text = str(error)
-            text = redact(text)  # before any cut, which could leave the beginning of a secret
+            text = configuration.mask(text)  # before any cut, which could leave the beginning of a secret
             if name == "processes.txt":
-                text = "\n".join(line[:MAX_PROCESS_LINE_LENGTH] for line in text.split("\n"))
+                text = "\n".join(map(_shorten_process_line, text.split("\n")))
             (directory / node / name).write_bytes(text.encode()[:MAX_EVIDENCE_FILE_BYTES])
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(collect_from_node, [node.name for node in lab.nodes]))
 
 
+def _shorten_process_line(line: str) -> str:
+    return " ".join(map(mask_secret, line.split(" ")))[:MAX_PROCESS_LINE_LENGTH]
+
+
 def copy_event_logs(lab: Lab, directory: Path) -> None:
     """Copy the most recent part of the operation journal and of the fault event log into ``directory``."""
     event_logs = EventLogPaths.for_lab(lab.config_path, lab.directory)
-    _copy_file_tails({"journal.jsonl": event_logs.journal, "faults.jsonl": event_logs.faults}, directory)
+    _copy_file_tails(
+        {"journal.jsonl": event_logs.journal, "faults.jsonl": event_logs.faults},
+        directory,
+        MaskedConfiguration(lab.config_path),
+    )
 
 
 def copy_config_and_supervisor_log(lab: Lab, directory: Path) -> None:
-    """Copy the cluster's configuration and the end of the supervisor's log into ``directory``."""
-    supervisor_log_path = SupervisorProcess(lab.config_path).log_path
-    _copy_file_tails({"configuration.yaml": lab.config_path, "supervisor.log": supervisor_log_path}, directory)
-    with suppress(OSError, yaml.YAMLError):  # YAML may quote or fold a secret, which then escapes the search
-        config = yaml.safe_load(lab.config_path.read_bytes())
-        if (masked := redact(text := json.dumps(config, default=str))) != text:
-            (directory / "configuration.yaml").write_text(yaml.safe_dump(yaml.safe_load(masked)), encoding="utf-8")
+    """Copy the cluster's masked configuration and the end of the supervisor's log into ``directory``."""
+    configuration = MaskedConfiguration(lab.config_path)
+    (directory / "configuration.yaml").write_text(configuration.text, encoding="utf-8")
+    _copy_file_tails({"supervisor.log": SupervisorProcess(lab.config_path).log_path}, directory, configuration)
 
 
-def _copy_file_tails(source_paths_by_file_name: Mapping[str, Path], directory: Path) -> None:
+def _copy_file_tails(
+    source_paths_by_file_name: Mapping[str, Path], directory: Path, configuration: MaskedConfiguration
+) -> None:
     for name, path in source_paths_by_file_name.items():
         if path.exists():
             # The margin keeps the cut from leaving the end of a secret.
-            text = redact(path.read_bytes()[-2 * MAX_EVIDENCE_FILE_BYTES :].decode(errors="surrogateescape"))
+            text = configuration.mask(
+                path.read_bytes()[-2 * MAX_EVIDENCE_FILE_BYTES :].decode(errors="surrogateescape")
+            )
             (directory / name).write_bytes(text.encode(errors="surrogateescape")[-MAX_EVIDENCE_FILE_BYTES:])

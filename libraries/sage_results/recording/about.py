@@ -5,7 +5,6 @@ from __future__ import annotations
 import getpass
 import os
 import platform
-import re
 import shlex
 import subprocess
 import sys
@@ -14,7 +13,7 @@ from pathlib import Path
 
 import psutil
 
-CREDENTIAL_ARGUMENT_PATTERN = re.compile(r"((?:password|passwd|secret|token|credential)[^:=]*[:=]).*", re.IGNORECASE)
+from sage_results.recording.invocation import mask_secret
 
 
 def collect_run_metadata() -> dict[str, str]:
@@ -33,7 +32,7 @@ def collect_run_metadata() -> dict[str, str]:
         "Command": " ".join(
             [
                 program_path.parent.name if program_path.stem == "__main__" else program_path.name,
-                *(shlex.quote(CREDENTIAL_ARGUMENT_PATTERN.sub(r"\1...", argument)) for argument in sys.argv[1:]),
+                *(shlex.quote(mask_secret(argument)) for argument in sys.argv[1:]),
             ]
         ),
         "Run by": _get_user_name(),

@@ -5,12 +5,15 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from sage_results.recording.about import CREDENTIAL_ARGUMENT_PATTERN
-
 MASK = "..."
 _SECRET_VARIABLE_PATTERN = re.compile(r"^([^:]*: *secret *:).*", re.IGNORECASE | re.DOTALL)
 _URL_LOGIN_PATTERN = re.compile(r"(://)[^/\s]*@.*", re.DOTALL)
-_KEY_VARIABLE_PATTERN = re.compile(r"^([^:]*key\s*:).*", re.IGNORECASE | re.DOTALL)
+_KEY_VARIABLE_PATTERN = re.compile(r"^([^:]*?key\s*[:=]).*", re.IGNORECASE | re.DOTALL)
+_CREDENTIAL_PATTERN = re.compile(
+    r"((?:password|passwd|passphrase|secret|token|credential|authorization|(?:api|access|private)[ _-]?key)"
+    r"[^:=]*[:=]).*",
+    re.IGNORECASE | re.DOTALL,
+)
 Option = tuple[str, str]
 
 
@@ -29,7 +32,10 @@ class Invocation:
 
 
 def mask_secret(value: str) -> str:
-    """Hide a variable of Robot's type Secret, anything that is named like a credential, and a URL's login."""
-    for pattern in (_SECRET_VARIABLE_PATTERN, _KEY_VARIABLE_PATTERN, CREDENTIAL_ARGUMENT_PATTERN, _URL_LOGIN_PATTERN):
+    """Hide a variable of Robot's type Secret, anything that is named like a credential, and a URL's login.
+
+    This is the one rule for what results may show of an option, a setting or a command line.
+    """
+    for pattern in (_SECRET_VARIABLE_PATTERN, _KEY_VARIABLE_PATTERN, _CREDENTIAL_PATTERN, _URL_LOGIN_PATTERN):
         value = pattern.sub(rf"\1{MASK}", value)
     return value

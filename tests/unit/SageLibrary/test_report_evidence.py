@@ -130,11 +130,16 @@ def test_polls_do_not_displace_the_other_lines_of_a_log(tmp_path: Path) -> None:
     others = [f"line {number}" for number in range(300)]
     (logs / "dashboard.log").write_text("\n".join([*others, *[OBSERVER, MANAGER] * 500, "half a line"]))
 
-    def run(node: str, argv: list[str], timeout: float) -> subprocess.CompletedProcess[str]:
+    def run(node: str, argv: list[str], user: str, timeout: float) -> subprocess.CompletedProcess[str]:
         here = [word.replace("/tmp/ray", str(tmp_path / "ray")) for word in argv]
         return subprocess.run(here, capture_output=True, text=True, timeout=timeout, check=True)
 
-    lab = cast("Lab", SimpleNamespace(nodes=[SimpleNamespace(name="head")], run=run))
+    lab = cast(
+        "Lab",
+        SimpleNamespace(
+            nodes=[SimpleNamespace(name="head")], run=run, provider="uml", config_path=tmp_path / "config.yaml"
+        ),
+    )
     collect(lab, tmp_path, time.monotonic() - 60, [failures.RAY_LOGS_FILE_NAME])
     collected = (tmp_path / "head" / failures.RAY_LOGS_FILE_NAME).read_text().splitlines()[3:]
     assert collected == [*others[-199:], *[OBSERVER, MANAGER] * 10, "half a line"]

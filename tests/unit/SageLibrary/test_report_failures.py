@@ -259,10 +259,15 @@ def test_the_command_knows_tests_that_were_made_of_others(monkeypatch: pytest.Mo
 
 
 def test_the_evidence_says_when_the_test_began_by_the_nodes_own_clock(tmp_path: Path) -> None:
-    def run(node: str, argv: list[str], timeout: float) -> SimpleNamespace:
+    def run(node: str, argv: list[str], user: str, timeout: float) -> SimpleNamespace:
         return SimpleNamespace(stdout=argv[2], stderr="")
 
-    lab = cast("Lab", SimpleNamespace(nodes=[SimpleNamespace(name="worker-1")], run=run))
+    lab = cast(
+        "Lab",
+        SimpleNamespace(
+            nodes=[SimpleNamespace(name="worker-1")], run=run, provider="uml", config_path=tmp_path / "config.yaml"
+        ),
+    )
     collect(lab, tmp_path, time.monotonic() - 60)
     asked = (tmp_path / "worker-1" / failures.RAY_LOGS_FILE_NAME).read_text()
     assert re.match(

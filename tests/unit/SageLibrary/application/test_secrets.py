@@ -118,7 +118,7 @@ def test_result_files_are_saved_without_the_secret(load):
 def test_a_shortened_line_does_not_show_the_beginning_of_a_secret(load, tmp_path):
     content = mask_content(ResultContent(["x" * 72 + KEY], "lines", is_ordered=True), load())
     assert "x[secret]'" in content.describe_difference(ResultContent([], "lines", is_ordered=True))
-    lab = MagicMock(nodes=[SimpleNamespace(name="head")])
+    lab = MagicMock(nodes=[SimpleNamespace(name="head")], config_path=tmp_path / "config.yaml")
     lab.run.return_value = SimpleNamespace(stdout="x" * 292 + KEY + " more\n", stderr="")
     collect(lab, tmp_path, 0, ["processes.txt"])
     assert (tmp_path / "head/processes.txt").read_text() == "x" * 292 + "[secret]\n"
