@@ -6,14 +6,16 @@ Targets are validated before a test accesses any machine.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Self
 
 from sage_lab.faults.on_node.actor_faults import ANY_REPLICA
 from sage_lab.faults.on_node.dependency_faults import DEPENDENCIES_DIRECTORY
 from sage_lab.providers import Machine
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.node_name import is_valid_node_name, list_node_names
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
+from SageLibrary.membership import ClusterMachines
 from SageLibrary.ray_processes import (
     list_ray_worker_titles,
     list_replica_deployment_names,
@@ -42,7 +44,7 @@ class NoSuchNodeError(AssertionError):
 
 
 def _find_node_hosting(
-    nodes: Sequence[Machine], required_name: str, item_description: str, list_item_names: Callable[[Machine], set[str]]
+    nodes: Iterable[Machine], required_name: str, item_description: str, list_item_names: Callable[[Machine], set[str]]
 ) -> Machine:
     """Return the first node that has an item (such as an actor, replica or label) named ``required_name``.
 
@@ -115,8 +117,8 @@ class Target(str):
 
     The descriptions are: the head, one worker, two workers, all workers, every node, the busiest worker, a node with a
     replica, a node with a replica of DEPLOYMENT, a node with a GPU, a node with label NAME=VALUE, the node of actor
-    CLASS, dependency NAME, and for a job or service: each component. To target a spare node (one outside the cluster),
-    use its name or dependency NAME.
+    CLASS, dependency NAME, and for a job or service: each component. A description chooses among the nodes that the
+    cluster's configuration has at that moment. To target a spare or a removed worker, use its name or dependency NAME.
     """
 
     __slots__ = ()
@@ -155,22 +157,22 @@ class Target(str):
         worker_count = sum(node.role == "worker" for node in lab)
         return [f"worker-{number}" for number in range(worker_count + 1, required_count + 1)]
 
-    def resolved(self, lab: Sequence[Machine]) -> Target:
+    def resolved(self, machines: ClusterMachines) -> Target:
         """Return a copy of this target in which descriptions such as ``one worker`` are replaced by node names.
 
         A description is replaced only if it matches exactly one node. ``dependency NAME`` is left unchanged. Raises
         AssertionError if no node matches a description.
         """
-        parts_with_nodes = [(part, part.nodes(lab)) for part in self.parts]
+        parts_with_nodes = [(part, part.nodes(machines)) for part in self.parts]
         return Target(
             AND.join(
                 nodes[0] if len(nodes) == 1 and not part.dependencies else part for part, nodes in parts_with_nodes
             )
         )
 
-    def nodes(self, lab: Sequence[Machine]) -> list[str]:
+    def nodes(self, machines: ClusterMachines) -> list[str]:
         """Return the names of the nodes that currently match this target. Raises AssertionError if there are none."""
-        return list(dict.fromkeys(name for part in self.parts for name in _find_matching_nodes(part, lab)))
+        return list(dict.fromkeys(name for part in self.parts for name in _find_matching_nodes(part, machines)))
 
 
 def _parse_single_target(text: str) -> str:
@@ -191,15 +193,16 @@ def _parse_single_target(text: str) -> str:
     raise ValueError(f"unknown target '{text}'{hint} Targets are: {valid_targets}, or a node's name")
 
 
-def _find_matching_nodes(phrase: str, machines: Sequence[Machine]) -> list[str]:
+def _find_matching_nodes(phrase: str, machines: ClusterMachines) -> list[str]:
     if missing_workers := Target(phrase).list_missing_workers(machines):
-        raise NoSuchNodeError(
-            f"this lab has no {', '.join(missing_workers)}, which '{phrase}' needs; use a lab with more workers"
+        raise InconclusiveError(
+            f"the cluster has too few workers for '{phrase}'; add {len(missing_workers)}, or raise WORKER_COUNT"
         )
     cluster_nodes = [node for node in machines if node.role != "spare"]
     if dependencies := Target(phrase).dependencies:
-        spares = [node for node in machines if node.role == "spare" and node.health().state == "running"]
-        return [_find_node_hosting(spares, dependencies[0], f"dependency '{dependencies[0]}'", _list_dependencies).name]
+        spares_first = sorted(machines, key=lambda node: node.role != "spare")  # its spare may have joined since
+        hosts = (node for node in spares_first if node.health().state == "running")
+        return [_find_node_hosting(hosts, dependencies[0], f"dependency '{dependencies[0]}'", _list_dependencies).name]
     if phrase.startswith(ACTOR):
         actor_class_name = normalise_name(phrase.removeprefix(ACTOR))
         return [
@@ -215,4 +218,12 @@ def _find_matching_nodes(phrase: str, machines: Sequence[Machine]) -> list[str]:
     if phrase.startswith(LABEL):
         label = phrase.removeprefix(LABEL).strip()
         return [_find_node_hosting(_move_head_to_end(cluster_nodes), label, f"label '{label}'", _list_labels).name]
-    return [node.name for node in WORDS[phrase](cluster_nodes)] if phrase in WORDS else [str(phrase)]
+    if phrase in WORDS:
+        if not any(node.role == "head" for node in machines):
+            raise InconclusiveError(f"head.host is no node of the lab, so '{phrase}' is unclear; target a node by name")
+        return [node.name for node in WORDS[phrase](cluster_nodes)]
+    if phrase not in (names := [node.name for node in machines]):
+        raise InconclusiveError(
+            f"this run has no node {phrase}; target one of {', '.join(names)}, or raise WORKER_COUNT"
+        )
+    return [str(phrase)]

@@ -102,7 +102,7 @@ class ExplorationKeywords(Component):
 
     def _generate_schedules(self, seed: int) -> Iterator[FaultSchedule]:
         rng = random.Random(seed)  # noqa: S311 - must be reproducible, not secret
-        workers = [node.name for node in self.context.lab.nodes if node.role == "worker"]
+        workers = [node.name for node in self.context.machines if node.role == "worker"]
         while True:
             yield generate_random_schedule(rng, workers)
 

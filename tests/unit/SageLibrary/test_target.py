@@ -6,8 +6,11 @@ from dataclasses import dataclass
 
 import pytest
 
+from sage_cluster import ConfigManager
 from sage_lab import Completed, LabNode
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.target import Target
+from SageLibrary.membership import ClusterMembership
 from SageLibrary.ray_processes import list_tasks_and_actors
 
 NODES = [
@@ -25,7 +28,7 @@ NODES = [
         ("two workers", ["worker-1", "worker-2"]),
         ("all workers", ["worker-1", "worker-2", "worker-3"]),
         ("every node", ["head", "worker-1", "worker-2", "worker-3"]),
-        ("worker-12", ["worker-12"]),
+        ("worker-2", ["worker-2"]),
         ("new-worker", ["new-worker"]),
     ],
 )
@@ -114,5 +117,59 @@ def test_rays_own_agents_and_helper_actors_are_no_work():
     ("words", "workers"), [("one worker", 0), ("all workers", 0), ("the busiest worker", 0), ("two workers", 1)]
 )
 def test_a_target_does_not_match_too_few_workers(words, workers):
-    with pytest.raises(AssertionError, match=f"this lab has no worker-{workers + 1}, which '{words}' needs"):
+    with pytest.raises(InconclusiveError, match=f"too few workers for '{words}'; add 1"):
         Target.parse(words).nodes([*NODES[: workers + 1], NODES[-1]])
+
+
+@pytest.fixture
+def config(tmp_path):
+    """The configuration of a run that uses two of the lab's three workers."""
+    path = tmp_path / "config.yaml"
+    path.write_text("head: {host: head}\nssh: {workers: [{host: worker-1}, {host: worker-2}]}\n")
+    return ConfigManager(path)
+
+
+def find(words, membership, nodes=NODES):
+    return Target.parse(words).nodes(membership.assign_roles(nodes))
+
+
+def test_a_surplus_worker_is_no_target(config):
+    membership = ClusterMembership(config, ["worker-3"])
+    assert find("one worker", membership) == ["worker-2"]
+    assert find("every node", membership) == ["head", "worker-1", "worker-2"]
+    with pytest.raises(InconclusiveError, match="this run has no node worker-3"):
+        find("worker-3", membership)
+    config.add_worker_ssh_host("worker-3", 22)
+    assert find("worker-3", membership) == find("one worker", membership) == ["worker-3"]
+
+
+def test_descriptions_follow_added_and_removed_workers(config):
+    membership = ClusterMembership(config, ["worker-3"])
+    config.remove_worker_ssh_host("worker-1", 22)
+    with pytest.raises(InconclusiveError, match="too few workers"):
+        find("two workers", membership)
+    config.add_worker_ssh_host("new-worker", 22)
+    assert find("two workers", membership) == find("all workers", membership) == ["worker-2", "new-worker"]
+    assert find("worker-1", membership) == ["worker-1"]
+
+
+def test_a_search_passes_over_a_machine_outside_the_cluster(config):
+    config.remove_worker_ssh_host("worker-2", 22)
+    membership = ClusterMembership(config)
+    assert find("a node with a replica", membership, SERVING) == ["head"]
+    assert find("the busiest worker", membership, SERVING) == ["worker-1"]
+
+
+def test_the_head_is_the_configured_one(config):
+    membership = ClusterMembership(config)
+    config.set("head.host", "new-worker")
+    assert find("every node", membership) == ["new-worker", "worker-1", "worker-2"]
+    config.set("head.host", "elsewhere")
+    with pytest.raises(InconclusiveError, match="is no node of the lab"):
+        find("the head", membership)
+
+
+def test_a_damaged_configuration_changes_no_member(config):
+    membership = ClusterMembership(config)
+    config.path.write_text("head: [")
+    assert find("one worker", membership) == ["worker-2"]
