@@ -18,6 +18,7 @@ from sage_results.recording.verdict import DeadlineError, WrongResultError
 POLL_SECONDS = 0.2
 NO_WAIT = timedelta(seconds=0)
 _slowdown_factor = 1.0
+ErrorTypes = tuple[type[Exception], ...]
 
 
 def set_slowdown(slowdown: float) -> None:
@@ -49,10 +50,33 @@ def choose_error_type(timeout: timedelta) -> type[AssertionError]:
     return DeadlineError if timeout else WrongResultError
 
 
-def await_value(observe: Callable[[], Value], expected: Value, timeout: timedelta) -> Value:
-    """Poll ``observe`` until it returns ``expected`` or the time is up, and return its last value."""
-    deadline = Deadline(scale_seconds(timeout))
-    return poll(observe, deadline, lambda value: value == expected, interval_seconds=POLL_SECONDS)
+def _poll_through_errors(
+    observe: Callable[[], Value], is_acceptable: Callable[[Value], bool], seconds: float, retry_on: ErrorTypes
+) -> Value:
+    def attempt() -> Value | Exception:
+        try:
+            return observe()
+        except retry_on as error:
+            logger.info(f"not yet: {error}")
+            return error
+
+    def is_done(outcome: Value | Exception) -> bool:
+        return not isinstance(outcome, Exception) and is_acceptable(outcome)
+
+    outcome = poll(attempt, Deadline(seconds), is_done, interval_seconds=POLL_SECONDS)
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome
+
+
+def await_value(
+    observe: Callable[[], Value], expected: Value, timeout: timedelta, *, retry_on: ErrorTypes = ()
+) -> Value:
+    """Poll ``observe`` until it returns ``expected`` or the time is up, and return its last value.
+
+    An error of a type in ``retry_on`` is raised only by the last attempt.
+    """
+    return _poll_through_errors(observe, lambda value: value == expected, scale_seconds(timeout), retry_on)
 
 
 def wait_until(
@@ -61,11 +85,13 @@ def wait_until(
     is_acceptable: Callable[[Value], bool],
     timeout: timedelta,
     expected_text: str,
+    *,
+    retry_on: ErrorTypes = (),
 ) -> Value:
     """Poll ``observe`` until its value satisfies ``is_acceptable``, and return that value. Each change is logged.
 
     ``timeout`` is multiplied by the lab's slowdown factor. Raises AssertionError on timeout. The error lists every
-    observed value with its time.
+    observed value with its time. An error of a type in ``retry_on`` is raised only by the last attempt.
     """
     timeout_seconds = scale_seconds(timeout)
     start_time = time.monotonic()
@@ -78,9 +104,7 @@ def wait_until(
             logger.info(f"{description}: {format_for_message(value)} (after {elapsed:.1f} s)")
         return value
 
-    if is_acceptable(
-        last_value := poll(observe_and_log, Deadline(timeout_seconds), is_acceptable, interval_seconds=POLL_SECONDS)
-    ):
+    if is_acceptable(last_value := _poll_through_errors(observe_and_log, is_acceptable, timeout_seconds, retry_on)):
         return last_value
     value_history_text = ", then ".join(
         f"'{format_for_message(observed_value)}' from {change_time:.1f} s on"
@@ -93,9 +117,18 @@ def wait_until(
     )
 
 
-def wait_for_value(description: str, observe: Callable[[], object], expected: object, timeout: timedelta) -> None:
+def wait_for_value(
+    description: str, observe: Callable[[], object], expected: object, timeout: timedelta, *, retry_on: ErrorTypes = ()
+) -> None:
     """Poll ``observe`` until it returns ``expected``. Raises AssertionError on timeout, as `wait_until` does."""
-    wait_until(description, observe, lambda actual: actual == expected, timeout, format_for_message(expected))
+    wait_until(
+        description,
+        observe,
+        lambda actual: actual == expected,
+        timeout,
+        format_for_message(expected),
+        retry_on=retry_on,
+    )
 
 
 def assert_value_stays(

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import timedelta
+from functools import cache
 from typing import Any
 
 from robot.api import logger
@@ -18,7 +19,7 @@ from SageLibrary.application.staging import list_cluster_nodes
 from SageLibrary.arguments.checks import with_argument_check
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.arguments.target import Target
+from SageLibrary.arguments.target import NoSuchNodeError, Target
 from SageLibrary.dependencies.definition import Dependency, create_dependency
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.metrics import scrape_metrics, sum_metric
@@ -131,12 +132,12 @@ class ApplicationKeywords(Component):
 
         | Log Should Contain | resumed from checkpoint | within=30 s |
         """
-        log_offsets, nodes = self.context.application_logs, self._find_running_nodes(target)
+        log_offsets, find_nodes = self.context.application_logs, self._make_node_finder(target)
 
         def find_first_match() -> str:
             matches = (
                 (node.name, log_offsets.search_new_lines(node, self.context.ray_directory(node.name), text))
-                for node in nodes
+                for node in find_nodes()
             )
             return next((f"{name}, {line}" for name, line in matches if line), "absent")
 
@@ -146,6 +147,7 @@ class ApplicationKeywords(Component):
             lambda first_match: first_match != "absent",
             within,
             f"on {target}",
+            retry_on=(NoSuchNodeError,),
         )
 
     @keyword(tags=[CHECK_TAG])
@@ -166,26 +168,36 @@ class ApplicationKeywords(Component):
         """
         if self.context.warm and self.context.warm.has_reused_serve and str(metric).startswith("ray_serve_"):
             logger.warn(f"Serve was kept warm, so {metric} may count earlier services too; check it without KEEP_LAB")
-        nodes, cluster = self._find_running_nodes(target), self.context.cluster
+        find_nodes, cluster = self._make_node_finder(target), self.context.cluster
         token = cluster.head.token() if cluster.config.get("cluster.auth_token_path") else ""
 
         def read_metric() -> float | str:
-            samples_per_node = (scrape_metrics(node, self.context.ray_directory(node.name), token) for node in nodes)
+            samples_per_node = (
+                scrape_metrics(node, self.context.ray_directory(node.name), token) for node in find_nodes()
+            )
             return sum_metric(metric, (sample for node_samples in samples_per_node for sample in node_samples))
 
         def satisfies_comparison(metric_value: float | str) -> bool:
             return not isinstance(metric_value, str) and comparison.is_satisfied_by(metric_value)
 
-        logger.info(
-            f"{metric} is "
-            f"{wait_until(f'the metric {metric}', read_metric, satisfies_comparison, within, str(comparison))}"
+        value = wait_until(
+            f"the metric {metric}",
+            read_metric,
+            satisfies_comparison,
+            within,
+            str(comparison),
+            retry_on=(NoSuchNodeError,),
         )
+        logger.info(f"{metric} is {value}")
 
-    def _find_running_nodes(self, target: Target) -> list[Machine]:
-        """Return the cluster nodes that match ``target``, except those that are powered off or frozen."""
-        target_names = target.nodes(self.context.lab.nodes)
-        return [
+    def _make_node_finder(self, target: Target) -> Callable[[], list[Machine]]:
+        """Return a function that lists the target's cluster nodes, except those that are powered off or frozen.
+
+        The function raises NoSuchNodeError until the target matches, and keeps to the first match.
+        """
+        find_names = cache(lambda: target.nodes(self.context.machines))
+        return lambda: [
             node
             for node in list_cluster_nodes(self.context)
-            if node.name in target_names and node.health().state == "running"
+            if node.name in find_names() and node.health().state == "running"
         ]

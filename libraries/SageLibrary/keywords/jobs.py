@@ -23,6 +23,16 @@ DRIVER_START_TIMEOUT_SECONDS = 60.0
 DEFAULT_ANSWER_TIMEOUT = timedelta(seconds=DRIVER_RUN_TIMEOUT_SECONDS)
 
 
+class DriverScriptError(AssertionError):
+    """Raised when a driver script exits with an error."""
+
+    ROBOT_SUPPRESS_NAME = True
+
+
+_DRIVER_ERRORS = (DriverScriptError, DeadlineError)
+"""The errors of a script that may pass, for example once Ray has given up a lost node."""
+
+
 class DriverScriptKeywords(Component):
     """Driver scripts."""
 
@@ -43,7 +53,8 @@ class DriverScriptKeywords(Component):
             return sorted(addresses_by_name.get(host, host) for host in hosts)
 
         expected_addresses = sorted(self.context.lab.node(node).cluster_address for node in nodes)
-        if (live_addresses := await_value(list_live_addresses, expected_addresses, within)) != expected_addresses:
+        live_addresses = await_value(list_live_addresses, expected_addresses, within, retry_on=_DRIVER_ERRORS)
+        if live_addresses != expected_addresses:
             raise choose_error_type(within)(
                 f"the live Ray nodes were {format_for_message(sorted(live_addresses))}, "
                 f"should be {format_for_message(expected_addresses)}"
@@ -53,7 +64,7 @@ class DriverScriptKeywords(Component):
     def a_task_should_run_on_nodes(self, *nodes: NodeName, within: timedelta = NO_WAIT) -> None:
         """Runs one Ray task on each node of the cluster. Fails unless the tasks ran on exactly these nodes.
 
-        ``within`` is how long to repeat that while the nodes are others.
+        ``within`` is how long to repeat that while a task fails or the nodes are others.
 
         | A Task Should Run On Nodes | head | worker-1 | worker-2 |
         """
@@ -61,7 +72,7 @@ class DriverScriptKeywords(Component):
         def run_tasks() -> list[str]:
             return sorted(json.loads(self.run_driver_script("task_on_every_node.py").splitlines()[-1]))
 
-        if (hosts := await_value(run_tasks, sorted(map(str, nodes)), within)) != sorted(nodes):
+        if (hosts := await_value(run_tasks, sorted(map(str, nodes)), within, retry_on=_DRIVER_ERRORS)) != sorted(nodes):
             raise choose_error_type(within)(
                 f"the tasks ran on {format_for_message(sorted(hosts))}, should be {format_for_message(sorted(nodes))}"
             )
@@ -151,7 +162,7 @@ class DriverScriptKeywords(Component):
             return DeadlineError(
                 f"{script} made no progress with Ray at {address} within {scale_seconds(timeout_seconds):g} s"
             )
-        return AssertionError(
+        return DriverScriptError(
             f"{script} ended with status {driver_result.status}: "
             f"{(driver_result.errors or driver_result.output)[-MAX_LOGGED_OUTPUT_LENGTH:]}"
         )

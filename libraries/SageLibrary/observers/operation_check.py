@@ -16,7 +16,7 @@ from sage_cluster.coordination.membership import Membership
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import get_lock_path
 from SageLibrary.observers.process_table import NodeRayState, RayStateByNode
-from SageLibrary.waiting import POLL_SECONDS
+from SageLibrary.waiting import POLL_SECONDS, format_for_message
 
 HEAD_RESULT_INDEX_BY_OPERATION = {"start cluster": 0, "stop cluster": -1}
 """The expected position of the head in each operation's list of node results.
@@ -92,7 +92,7 @@ def find_node_mismatches(
         if name not in affected_nodes and old_state and new_state and old_state.raylets != new_state.raylets:
             yield (
                 f"the raylet of {name}, which was not to be touched, "
-                f"was {new_state.raylets}, should be {old_state.raylets}"
+                f"was {format_for_message(new_state.raylets)}, should be {format_for_message(old_state.raylets)}"
             )
 
 
@@ -110,7 +110,7 @@ def _find_mismatches_on_node(
     if node.phase != "running":
         return
     if len(new_state.raylets) != 1:
-        yield f"the raylets of {node.name} were {new_state.raylets}, should be one"
+        yield f"the raylets of {node.name} were {format_for_message(new_state.raylets)}, should be one"
         return
     is_same_raylet = bool(old_state and set(new_state.raylets) <= set(old_state.raylets))
     if old_state and is_same_raylet != bool(node.details.get("already_running")):

@@ -52,6 +52,13 @@ class NodeRayState:
     def is_running(self) -> bool:
         return bool(self.raylets or self.gcs_server_count or self.sessions)
 
+    def __str__(self) -> str:
+        counts = {"raylet": len(self.raylets), "GCS server": self.gcs_server_count}
+        names = {"processes of": self.sessions, "the directory of": self.directories, "the file": self.files}
+        parts = [f"{count} {noun}{'s' * (count > 1)}" for noun, count in counts.items() if count]
+        parts += [f"{noun} {name}" for noun, group in names.items() for name in sorted(group)]
+        return ", ".join(parts) or "no Ray processes or files"
+
     @classmethod
     def parse(cls, text: str) -> NodeRayState:
         """Parse the output of `RAY_SNAPSHOT_SCRIPT`."""

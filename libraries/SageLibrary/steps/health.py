@@ -40,7 +40,10 @@ def query_node_state(context: Context, node: str) -> str:
 
 def await_node_state(context: Context, node: str, state: NodeState, timeout: timedelta) -> None:
     """Wait until the node is in this state. Raises AssertionError on timeout."""
-    wait_for_value(f"the state of {node}", lambda: query_node_state(context, node), state.value, timeout)
+    # A node that is being added is not in the status yet.
+    wait_for_value(
+        f"the state of {node}", lambda: query_node_state(context, node), state.value, timeout, retry_on=(KeyError,)
+    )
 
 
 def await_all_nodes_in_state(context: Context, state: NodeState, timeout: timedelta) -> None:
