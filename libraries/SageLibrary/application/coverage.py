@@ -35,6 +35,8 @@ class FaultCoverage:
         """Whether the current fault applies to a component. The others are neither targeted nor reported."""
         self.unnoticed_deaths: set[Component] = set()
         """The actors that the fault killed for good, without any effect on the application."""
+        self.library_actors: set[Component] = set()
+        """The actors whose classes the user cannot change."""
         self._peak_instance_counts: Counter[Component] = Counter()
         self._long_lived_components: set[Component] = set()
         self._earlier_hit_counts: Counter[Component] = Counter()
@@ -162,6 +164,8 @@ class FaultCoverage:
             if dead := self.unnoticed_deaths.intersection(self.remaining_targets):
                 problem = f"{format_short_list(dead)} died for good, and no call of it failed"
                 advice = "if the application needs it, give it max_restarts, and keep calling it or check the result"
+                if dead <= self.library_actors:
+                    advice = "it belongs to a library: check the result, to show that the library copes"
                 raise InconclusiveError(append_advice(problem, advice))
             if missed_components := self.remaining_targets:
                 advice = "let the application use it for some more seconds"
@@ -181,20 +185,20 @@ class FaultCoverage:
 
     def list_hit_and_missed(self) -> tuple[list[str], list[str]]:
         """Return the names of the components that were hit, and of the others with the reason."""
+        unnoticed = self.unnoticed_deaths - self.hit_components
+        hit = [*map(str, self.hit_components), *(f"{actor} (died unnoticed)" for actor in unnoticed)]
         missed = (
             f"{component}{self._format_miss_reason(component)}"
-            for component in self._peak_instance_counts.keys() - self.hit_components
+            for component in self._peak_instance_counts.keys() - self.hit_components - unnoticed
             if self.can_hit(component)
             and (
                 component.kind != TASK_KIND
                 or (component in self._long_lived_components and not self.has_changing_task_names)
             )
         )
-        return sorted(map(str, self.hit_components)), sorted(missed)
+        return sorted(hit), sorted(missed)
 
     def _format_miss_reason(self, component: Component) -> str:
-        if component in self.unnoticed_deaths:
-            return " (died unnoticed)"
         if component not in self.run_seconds_by_component:
             return " (on the head)"
         return " (too short-lived)" if self.run_seconds_by_component[component] < MIN_TARGETABLE_RUN_SECONDS else ""

@@ -35,11 +35,18 @@ class ActorFate:
     pulls_work: bool = False
     """Whether the actor made calls of its own while nothing called it."""
     was_replaced: bool = False
+    library: str = ""
+    """The module of its class if that is in an installed package, whose code the user cannot change."""
 
     def advise(self) -> str:
         """Return the setting that this actor lacked, or an empty string if it returned and lost no call."""
         actor = f"{'the busy ' * self.pulls_work}actor {self.name}"
         match self.outcome:
+            case _ if self.library and (self.outcome is not ActorOutcome.RESTARTED or self.retries is not None):
+                text = (
+                    f"{actor} belongs to the library {self.library}: "
+                    "turn on that library's own restarts or retries, or repeat the failed step in your code"
+                )
             case ActorOutcome.DEAD if self.max_restarts > 0:
                 text = f"{actor} used up its max_restarts of {self.max_restarts}: raise it, or use -1"
             case ActorOutcome.DEAD if self.max_restarts:
@@ -88,6 +95,7 @@ class Fates:
                 actor["retries"],
                 actor["pulls_work"],
                 actor["was_replaced"],
+                actor["library"],
             )
             for actor in event.details["actors"]
         ]

@@ -8,6 +8,7 @@ from pathlib import Path
 from sage_lab import Lab
 from sage_results.recording.events import Event, parse_events
 from sage_results.recording.verdict import InfraError
+from SageLibrary.application.packages import SITE_PACKAGES_DIRECTORY
 from SageLibrary.ray_processes import NON_APPLICATION_TITLE_PATTERN
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import Driver
@@ -27,12 +28,12 @@ class GcsMonitor:
     def __init__(
         self, lab: Lab, python: str, environ: Mapping[str, str], *, include_existing_jobs: bool = False
     ) -> None:
-        self._lab = lab
+        self._lab, scope = lab, "all" if include_existing_jobs else "new"
         self._driver = Driver(
             lab,
             python,
             [OBSERVER_SCRIPT],
-            [OBSERVER_SCRIPT.name, NON_APPLICATION_TITLE_PATTERN, "all" if include_existing_jobs else "new"],
+            [OBSERVER_SCRIPT.name, NON_APPLICATION_TITLE_PATTERN, scope, SITE_PACKAGES_DIRECTORY],
             environ,
         )
 

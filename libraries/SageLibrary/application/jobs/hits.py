@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
@@ -12,16 +13,19 @@ from sage_results.recording.verdict import (
     InconclusiveError,
 )
 from SageLibrary.application.components import (
+    ACTOR_KIND,
+    HEAD_NODE_NAME,
     TASK_KIND,
     Component,
     format_short_list,
 )
+from SageLibrary.application.fates import ActorOutcome
 from SageLibrary.application.jobs.eviction import drop_components_that_ended, has_notice
 from SageLibrary.application.jobs.injection import FaultInjection, find_affected_nodes
 from SageLibrary.application.jobs.verdict import JobRun
 from SageLibrary.arguments.faults import get_traits
 from SageLibrary.arguments.row import ScenarioRow
-from SageLibrary.arguments.target import Target
+from SageLibrary.arguments.target import NoSuchNodeError, Target
 from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import (
     get_targeted_dependencies,
@@ -71,6 +75,8 @@ class FaultHits:
                 components |= self._find_components(fault) - self._find_missed_tasks(fault)
                 # A task can also start between the injection and the death of its worker.
                 components |= self._find_interrupted_tasks().intersection(known_components)
+                # So can an actor, and one that is still in its constructor has no placement yet.
+                components |= self._find_killed_actors()
         return components
 
     def find_unnoticed_deaths(self) -> set[str]:
@@ -112,6 +118,8 @@ class FaultHits:
             raise make_no_actor_error(row)
         if not injection.faults:
             work = "a checkpoint and work" if injection.awaits_checkpoint and not row.is_moment_chosen else "work"
+            if self._had_work_on_target():
+                raise self._make_missed_work_error()
             busy_nodes = ", ".join(self.run.activity.busy_nodes) or "no node"
             raise InconclusiveError(
                 f"the job ended before it had {work} on {row.target}, so '{row.faults}' was not injected; "
@@ -137,6 +145,30 @@ class FaultHits:
             problem = f"'{row.faults}' met the job's work on {row.target} only {hits} of {row.times} times"
             advice = f"let it run longer, lower times=, or follow its work with the target '{BUSIEST_WORKER}'"
             raise InconclusiveError(append_advice(problem, advice))
+
+    def _had_work_on_target(self) -> bool:
+        """Return whether the samplers saw work on each part of the target, at any time."""
+        busy_nodes = set(self.run.activity.busy_nodes)
+        try:
+            return all(
+                busy_nodes - {HEAD_NODE_NAME}
+                if part == BUSIEST_WORKER
+                else busy_nodes.intersection(find_affected_nodes(self.context, part.nodes(self.context.machines)))
+                for part in self.row.target.parts
+            )
+        except NoSuchNodeError:
+            return False
+
+    def _make_missed_work_error(self) -> InconclusiveError:
+        row = self.row
+        if row.is_moment_chosen:
+            reason, advice = "had ended at the chosen moment", "choose an earlier one, or let the job run longer"
+        elif self.injection.awaits_checkpoint:
+            reason, advice = "ended before a checkpoint", "save one earlier, or let the job run longer"
+        else:
+            reason, advice = "was too short to aim at", "let its tasks run for a second or longer"
+        problem = f"the job's work on {row.target} {reason}, so '{row.faults}' was not injected"
+        return InconclusiveError(append_advice(problem, advice))
 
     def _took_effect_too_late(self, fault: recording.Fault) -> bool:
         """Return whether a fault, such as a filling disk, reached its full effect after the job's work ended.
@@ -167,6 +199,13 @@ class FaultHits:
             if component.kind == TASK_KIND
             and self.run.outcome_counts.was_task_unaffected(component.name, self.baseline.outcome_counts)
         }
+
+    def _find_killed_actors(self) -> set[Component]:
+        killed, normal = (
+            Counter(actor.name for actor in run.outcome_counts.fates.actors if actor.outcome is ActorOutcome.DEAD)
+            for run in (self.run, self.baseline)
+        )
+        return {Component(ACTOR_KIND, name) for name in killed - normal}
 
     def _find_interrupted_tasks(self) -> set[Component]:
         task_names = self.run.outcome_counts.find_interrupted_tasks(self.baseline.outcome_counts)

@@ -52,6 +52,8 @@ class OutcomeCounts:
     """The last part of the name of each task and method in Ray's task table, or None if that was not read."""
     unreported_tasks: Counter[str] = field(default_factory=Counter)
     """The unfinished tasks that the GCS has marked as failed, because their caller ended first."""
+    tasks_left_by_actors: Counter[str] = field(default_factory=Counter)
+    """The unfinished tasks that an actor called and did not cancel. It may have ended before reporting their end."""
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
@@ -81,6 +83,7 @@ class OutcomeCounts:
             tasks_that_raised=count_by_name("raised"),
             unfinished_tasks=count_by_name("unfinished"),
             unreported_tasks=count_by_name("unreported"),
+            tasks_left_by_actors=count_by_name("left_by_actors"),
             fates=Fates.from_events(gcs_events),
             recorded_names=None if recorded is None else frozenset(map(_shorten_name, recorded)),
         )
@@ -137,6 +140,10 @@ class OutcomeCounts:
             self._count_lost_calls(baseline) & (baseline.finished_tasks - self.finished_tasks - self.failed_tasks)
         )
 
+    def find_new_failures(self, baseline: OutcomeCounts) -> set[str]:
+        """Return the task functions with more failed calls than in ``baseline``, whether repeated or not."""
+        return set(self._count_extra_failures(baseline))
+
     def find_abandoned_tasks(self, baseline: OutcomeCounts) -> set[str]:
         """Return the task functions that were left unfinished, and finished less often than in ``baseline``."""
         return set(self.unfinished_tasks & (baseline.finished_tasks - self.finished_tasks))
@@ -158,9 +165,9 @@ class OutcomeCounts:
         return set(self.dead_actors - baseline.dead_actors) - busy_actors
 
     def advise_on_dead_actors(self, baseline: OutcomeCounts) -> list[str]:
-        """Return advice on the actors that the job has outlived, and that nothing has replaced."""
+        """Return advice on the job's own actors that it has outlived, and that nothing has replaced."""
         names = self.dead_actors - baseline.dead_actors
-        actors = (actor for actor in self.fates.actors if actor.outcome is ActorOutcome.DEAD)
+        actors = (actor for actor in self.fates.actors if actor.outcome is ActorOutcome.DEAD and not actor.library)
         return [actor.advise() for actor in actors if actor.name in names and not actor.was_replaced]
 
     def describe_losses(self, baseline: OutcomeCounts) -> str:
@@ -177,16 +184,18 @@ class OutcomeCounts:
         """Count this run's exceptions by task function, only for functions that also raised in ``baseline``."""
         return Counter({name: self.tasks_that_raised[name] for name in baseline.tasks_that_raised})
 
-    def _count_lost_calls(self, baseline: OutcomeCounts) -> Counter[str]:
+    def _count_extra_failures(self, baseline: OutcomeCounts) -> Counter[str]:
         # Exceptions that also occur without faults can vary in number by chance, so they prove no loss.
-        expected_exception_counts = self._count_expected_exceptions(baseline)
-        extra_failure_counts = (self.failed_tasks - expected_exception_counts) - (
+        return (self.failed_tasks - self._count_expected_exceptions(baseline)) - (
             baseline.failed_tasks - baseline.tasks_that_raised
         )
+
+    def _count_lost_calls(self, baseline: OutcomeCounts) -> Counter[str]:
+        expected_exception_counts = self._count_expected_exceptions(baseline)
         missing_call_counts = (
             baseline.finished_tasks + baseline.tasks_that_raised - self.finished_tasks - expected_exception_counts
         )
-        lost_call_counts = extra_failure_counts & missing_call_counts
+        lost_call_counts = self._count_extra_failures(baseline) & missing_call_counts
         # A job that repeats each call until it succeeds makes a varying number of calls, but gets all of its results.
         for name in self.find_tasks_with_varying_calls(baseline):
             lost_call_counts[name] = min(

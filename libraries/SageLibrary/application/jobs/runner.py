@@ -47,6 +47,9 @@ from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import STDERR_POLL_SECONDS, Driver, ProgramResult
 
 PARQUET_READ_TIMEOUT_SECONDS = 300.0
+TASK_REPORT_INTERVAL_SECONDS = 0.1
+"""How often a job's processes report their calls. With Ray's 1 s, one that ends leaves its last second unrecorded."""
+TASK_REPORT_WAIT_SECONDS = 3 * TASK_REPORT_INTERVAL_SECONDS
 
 
 @dataclass(frozen=True)
@@ -113,6 +116,9 @@ class JobRunner:
         self.staged_application = StagedApplication(
             context, job.sources, needs_shared_directory=SHARED_DIR_ENV_VAR in job_definition_text
         )
+        self.staged_application.environment.setdefault(
+            "RAY_task_events_report_interval_ms", f"{1000 * scale_seconds(TASK_REPORT_INTERVAL_SECONDS):.0f}"
+        )
         self._secrets = self.staged_application.secrets
         self._saved_states: dict[DependencyServer, str] | None = None
         self._leftovers: Mapping[str, Any] | None = None
@@ -139,6 +145,7 @@ class JobRunner:
         try:
             driver = self.staged_application.start_command_on_head(
                 self._job.command,
+                command_environ={"SAGE_TASK_REPORT_SECONDS": f"{scale_seconds(TASK_REPORT_WAIT_SECONDS):g}"},
                 result_patterns=list(map(self.staged_application.expand_variables, self._job.result_file_patterns)),
             )
             context.application_logs.job_files = driver.output_paths

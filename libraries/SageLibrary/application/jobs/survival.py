@@ -11,6 +11,7 @@ from functools import cache, partial
 from robot.api import logger
 
 from sage_cli.waiting import Deadline
+from sage_lab.faults import FaultKind
 from sage_results.recording.advice import append_advice, join_messages, prefix_message
 from sage_results.recording.verdict import (
     ApplicationError,
@@ -261,7 +262,11 @@ class SubmittedJob:
         )
         start_time = time.monotonic()
         run = self._runner.run(partial(self._injector.inject_when_target_busy, row, injection), timeout_seconds)
-        run = replace(run, fault_times=[min(map(get_impact_time, faults)) for faults in injection.repetitions])
+        run = replace(
+            run,
+            fault_times=[min(map(get_impact_time, faults)) for faults in injection.repetitions],
+            is_untouched=all(fault.kind == FaultKind.DASHBOARD_KILLED.value for fault in injection.faults),
+        )
         if self._context.is_supervised:
             await_healthy(self._context)
         period = start_time, time.monotonic()
@@ -295,6 +300,9 @@ class SubmittedJob:
             last_attempt = len(FAULT_DELAY_FRACTION_BY_ATTEMPT)
             unnoticed = {actor for actor in unnoticed if self._coverage.attempt_counts[actor] < last_attempt}
         self._coverage.unnoticed_deaths |= unnoticed
+        self._coverage.library_actors |= {
+            Component(ACTOR_KIND, actor.name) for actor in run.outcome_counts.fates.actors if actor.library
+        }
         self._coverage.hit_components -= unnoticed - previously_hit_components
         if injection.faults and row.times > 1:
             hits.check_repetitions()

@@ -85,6 +85,8 @@ class JobRun:
     fault_times: Sequence[float] = ()
     unrecorded_tasks: Collection[str] = ()
     """The tasks that were seen to run, but that Ray has no record of, although it has one of others."""
+    is_untouched: bool = False
+    """Whether the run had no fault that can reach a task or an actor."""
 
 
 @dataclass(frozen=True)
@@ -251,7 +253,9 @@ class JobRunChecker:
     def _describe_finished_work(self, run: JobRun) -> str:
         if finished := run.outcome_counts.finished_tasks.total():
             normal = self.baseline.outcome_counts.finished_tasks.total()
-            return f"no call failed for good; Ray recorded {finished} finished, and {normal} without faults"
+            failed = run.outcome_counts.failed_tasks.total()
+            outcome = f"{failed} failed, but no call is missing" if failed else "no call failed for good"
+            return f"{outcome}; Ray recorded {finished} finished, and {normal} without faults"
         if reports := run.training.report_count:
             return f"training made {reports} reports, and {self.baseline.training.report_count} without faults"
         return ""
@@ -261,9 +265,12 @@ class JobRunChecker:
         if losses:
             return f"it lost {losses}; its output is as expected, but may not depend on that work"
         counts, baseline_counts = run.outcome_counts, self.baseline.outcome_counts
+        abandoned = counts.find_abandoned_tasks(baseline_counts)
+        if run.is_untouched and self.has_result_check:  # only the record can be short, so the result decides
+            abandoned &= (counts.unfinished_tasks - counts.tasks_left_by_actors).keys()
         if names := {
             name
-            for name in counts.find_abandoned_tasks(baseline_counts)
+            for name in abandoned
             if name in counts.unreported_tasks
             or self.get_control_run().outcome_counts.finished_tasks[name] == baseline_counts.finished_tasks[name]
         }:
@@ -380,12 +387,11 @@ class JobRunChecker:
         """
         baseline_counts = self.baseline.outcome_counts
         lost_work = run.outcome_counts.find_lost_work(baseline_counts)
-        varying_names = {  # such as a heartbeat, whose calls depend on time
-            name
-            for name in run.outcome_counts.find_unexplained_shortfalls(baseline_counts)
-            if self.get_control_run().outcome_counts.finished_tasks[name] != baseline_counts.finished_tasks[name]
-        }
-        if varying_names and len(lost_work) == len(varying_names) and not self.job.result_file_patterns:
+        varying_names = self._select_varying(run.outcome_counts.find_unexplained_shortfalls(baseline_counts))
+        if not lost_work and not self.job.result_file_patterns:
+            # A failed call passes as repeated by the baseline's count alone, which is too low if its record is short.
+            varying_names = self._select_varying(run.outcome_counts.find_new_failures(baseline_counts))
+        if varying_names and len(lost_work) <= len(varying_names) and not self.job.result_file_patterns:
             problem = f"calls of {format_short_list(varying_names)} failed, and their number varies without faults too"
             raise InconclusiveError(append_advice(problem, RESULT_FILES_ADVICE))
         if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed_tasks):
@@ -404,6 +410,11 @@ class JobRunChecker:
                 )
                 raise InconclusiveError(append_advice(problem, "fix the failures that it has without faults first"))
         return lost_work
+
+    def _select_varying(self, names: Collection[str]) -> set[str]:
+        """Return the functions whose count differs between runs without faults: a heartbeat's, or a short record's."""
+        finished = self.baseline.outcome_counts.finished_tasks
+        return {name for name in names if self.get_control_run().outcome_counts.finished_tasks[name] != finished[name]}
 
     def _compare_with_baseline(self, run: JobRun, *, ignore_order: bool = False) -> list[str]:
         differences = [

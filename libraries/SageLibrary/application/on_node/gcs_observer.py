@@ -1,9 +1,10 @@
 """Poll Ray's GCS for the state of an application, and print it as JSON lines.
 
-Usage: gcs_observer.py IGNORE_PATTERN SCOPE
+Usage: gcs_observer.py IGNORE_PATTERN SCOPE PACKAGES
 
 IGNORE_PATTERN matches the names of Ray's internal actors and tasks, which are ignored. SCOPE is ``all`` to observe
-every job, or ``new`` to observe only jobs that start later. The script exits when a file named ``enough`` appears.
+every job, or ``new`` to observe only jobs that start later. PACKAGES is the directory of the application's
+requirements. The script exits when a file named ``enough`` appears.
 
 Ray's public state API is not used, because it needs the dashboard, which a fault may kill.
 """
@@ -14,10 +15,13 @@ import importlib
 import json
 import os
 import re
+import site
 import sys
 import time
 from collections import Counter, defaultdict
+from collections.abc import Sequence
 from contextlib import suppress
+from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Any
 
@@ -36,9 +40,13 @@ ACTOR_ID_BYTES = 16
 
 
 class GcsReader:
-    """Reads the tables of Ray's GCS. Jobs that started before ``min_job_start_ms`` are ignored."""
+    """Reads the tables of Ray's GCS. Jobs that started before ``min_job_start_ms`` are ignored.
 
-    def __init__(self, ignore_pattern: str, min_job_start_ms: float) -> None:
+    An actor belongs to a library if its module is installed in this Python, or in one of ``package_directories``.
+    """
+
+    def __init__(self, ignore_pattern: str, min_job_start_ms: float, package_directories: Sequence[str] = ()) -> None:
+        self._package_directories = [*package_directories, *site.getsitepackages()]
         raylet_module = importlib.import_module("ray._raylet")
         self._gcs_pb2 = importlib.import_module("ray.core.generated.gcs_pb2")
         self._common_pb2 = importlib.import_module("ray.core.generated.common_pb2")
@@ -103,8 +111,9 @@ class GcsReader:
 
         In the result, ``raised`` counts the tasks that failed because their code raised an exception. ``interrupted``
         counts the task attempts whose process or node died, even if Ray then retried them. ``unfinished`` counts the
-        tasks that were cancelled, or whose caller ended without reporting them. ``recorded`` counts all attempts that
-        Ray has a record of, also those of its libraries, under each of their names.
+        tasks that were cancelled, or whose caller ended without reporting them; ``left_by_actors`` counts those of
+        them that an actor made and did not cancel. ``recorded`` counts all attempts that Ray has a record of, also
+        those of its libraries, under each of their names.
         """
         actors = [
             actor_data
@@ -113,7 +122,8 @@ class GcsReader:
         ]
         actor_ids = {b"", *(actor_data.actor_id for actor_data in actors)}
         counts_by_outcome: dict[str, Counter[str]] = {
-            key: Counter() for key in ("finished", "failed", "raised", "unfinished", "dead", "restarted")
+            key: Counter()
+            for key in ("finished", "failed", "raised", "unfinished", "left_by_actors", "dead", "restarted")
         }
         attempts = self._list_task_attempts()
         orphan_ids, unreported_ids = self._find_orphans(attempts), self._find_unreported(attempts)
@@ -134,6 +144,11 @@ class GcsReader:
             ):
                 counts_by_outcome[state][name] += 1
                 counts_by_outcome["raised"][name] += error_type == self._common_pb2.TASK_EXECUTION_EXCEPTION
+                counts_by_outcome["left_by_actors"][name] += (
+                    state == "unfinished"
+                    and error_type != self._common_pb2.TASK_CANCELLED
+                    and task.task_info.parent_task_id[-ACTOR_ID_BYTES:] in actor_ids - {b""}
+                )
         for actor in actors:
             death_cause = actor.death_cause.actor_died_error_context
             has_crashed = (
@@ -182,6 +197,7 @@ class GcsReader:
             fates.append(
                 {
                     "name": actor.class_name,
+                    "library": self._find_library(actor),
                     "outcome": outcome,
                     "max_restarts": actor.max_restarts,
                     "age": 0.0 if outcome == "restarting" else age,
@@ -202,7 +218,7 @@ class GcsReader:
                     for actor in actors
                     if not actor.max_restarts
                     and not actor.class_name.startswith("ServeReplica:")
-                    and not RAY_LIBRARY_PATTERN.match(actor.function_descriptor.python_function_descriptor.module_name)
+                    and not self._find_library(actor)
                 }
             ),
             "task_retries": self._count_retries_of_lost_calls(attempts, self._common_pb2.NORMAL_TASK),
@@ -212,6 +228,14 @@ class GcsReader:
             )
             > 1,
         }
+
+    def _find_library(self, actor: Any) -> str:  # noqa: ANN401 - a protobuf message from Ray
+        """Return the module of an actor's class if it is in an installed package, or "" if it is the application's."""
+        module = str(actor.function_descriptor.python_function_descriptor.module_name)
+        package = module.partition(".")[0]
+        # A bare directory, such as a wheel's stray `tests`, is no evidence: the application may have its own.
+        spec = package and PathFinder.find_spec(package, self._package_directories)
+        return module if package == "ray" or (spec and spec.origin) else ""
 
     @staticmethod
     def _get_actor_outcome(actor: Any) -> str:  # noqa: ANN401 - a protobuf message from Ray
@@ -289,7 +313,7 @@ class GcsReader:
     def _find_unreported(self, attempts: list[Any]) -> set[bytes]:
         """Return the ids of the calls that the GCS has marked as failed because their caller ended, without a crash.
 
-        A caller reports its calls once a second, so its last ones may well have finished.
+        A caller reports its calls at intervals, so its last ones may well have finished.
         """
         ended_ids = {
             actor.actor_id
@@ -372,8 +396,8 @@ def write_event(event: str, details: dict[str, Any]) -> None:
         os.write(1, f"\n{json.dumps({'monotonic': time.monotonic(), 'event': event, **details})}\n".encode())
 
 
-def main(ignore_pattern: str, job_scope: str) -> None:
-    gcs = GcsReader(ignore_pattern, time.time() * 1000 if job_scope == "new" else 0)
+def main(ignore_pattern: str, job_scope: str, packages: str) -> None:
+    gcs = GcsReader(ignore_pattern, time.time() * 1000 if job_scope == "new" else 0, [str(Path(packages).expanduser())])
     last_written_state: dict[str, Any] = {}
     deadline, next_demand_poll_time = time.monotonic() + MAX_SCRIPT_RUNTIME_SECONDS, 0.0
     while not Path("enough").exists() and (poll_start_time := time.monotonic()) < deadline:

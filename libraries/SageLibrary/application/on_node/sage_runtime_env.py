@@ -5,9 +5,14 @@ from __future__ import annotations
 import json
 import os
 import sys
+import time
+from collections.abc import Callable
+from functools import cache, wraps
 from typing import Any
 
 SECRET_MARKER = "[secret]"  # noqa: S105 - it stands in for one
+BURST_SECONDS = 0.01
+"""Kills that follow each other this closely, as in a loop over a pool, share one wait."""
 
 
 def without_packages(runtime_env: dict[str, Any] | None) -> dict[str, Any]:
@@ -16,6 +21,8 @@ def without_packages(runtime_env: dict[str, Any] | None) -> dict[str, Any]:
     Ray must not try to install these packages: they are already installed, and the nodes cannot reach a package index.
     """
     _separate_raylet_messages()
+    if seconds := float(os.environ.get("SAGE_TASK_REPORT_SECONDS", "0")):
+        _let_actors_report(seconds)
     return _protect_secrets({key: value for key, value in (runtime_env or {}).items() if key not in {"pip", "uv"}})
 
 
@@ -31,6 +38,34 @@ def _protect_secrets(runtime_env: dict[str, Any]) -> dict[str, Any]:
     if (python := runtime_env.get("py_executable")) and script not in python:
         runtime_env = {**runtime_env, "py_executable": f"bash {script} {python}"}
     return {**runtime_env, "env_vars": variables}
+
+
+@cache
+def _let_actors_report(seconds: float) -> None:
+    """Make the driver wait for its actors' next report before it ends them, by ``ray.kill`` or by disconnecting.
+
+    Only the caller of a call reports its end to the GCS. It does so on a timer, and a killed actor drops the rest. Ray
+    can neither force that report nor tell whether one is due, so there is no condition to wait for.
+    """
+    ray: Any = sys.modules["ray"]
+    worker: Any = sys.modules["ray._private.worker"]
+    last_end = -seconds
+
+    def delay(end_actors: Callable[..., object]) -> Callable[..., object]:
+        @wraps(end_actors)  # a task that refers to it is then pickled with Ray's own function
+        def delayed(*arguments: object, **options: object) -> object:
+            nonlocal last_end
+            if time.monotonic() - last_end > BURST_SECONDS:
+                time.sleep(seconds)
+            try:
+                return end_actors(*arguments, **options)
+            finally:
+                last_end = time.monotonic()
+
+        return delayed
+
+    ray.kill = worker.kill = delay(worker.kill)
+    worker.disconnect = delay(worker.disconnect)
 
 
 def _separate_raylet_messages() -> None:

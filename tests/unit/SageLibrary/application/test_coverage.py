@@ -171,3 +171,12 @@ def test_a_fault_on_one_actor_needs_to_hit_only_what_it_applies_to():
     assert (coverage.remaining_targets, coverage.list_hit_and_missed()) == ([engine], ([], ["actor Engine"]))
     with pytest.raises(InconclusiveError, match="actor Engine died for good"), coverage.track_scenario():
         coverage.unnoticed_deaths.add(engine)
+
+
+def test_a_librarys_actor_that_died_unnoticed_is_neither_missed_nor_advised_max_restarts():
+    engine, coverage = Component("actor", "Engine"), FaultCoverage()
+    coverage.record_components(Counter([engine]), {engine: 5.0})
+    coverage.library_actors.add(engine)
+    with pytest.raises(InconclusiveError, match="belongs to a library"), coverage.track_scenario():
+        coverage.unnoticed_deaths.add(engine)
+    assert coverage.list_hit_and_missed() == (["actor Engine (died unnoticed)"], [])

@@ -171,3 +171,39 @@ def test_unreported_calls_are_no_pass_even_if_their_number_varies_without_faults
     checker = JobRunChecker(MagicMock(), [], make_run(finished={"step": 9}), lambda: make_run(finished={"step": 8}))
     run = make_run(finished={"step": 2}, unfinished={"step": 7}, unreported={"step": 7})
     assert "before reporting" in checker._describe_missing_work(run, "")
+
+
+@pytest.mark.parametrize(
+    ("caller", "error", "count"), [(ACTOR_ID, None, 1), (b"driver", None, 0), (ACTOR_ID, "TASK_CANCELLED", 0)]
+)
+def test_an_actors_unfinished_calls_are_told_apart(tables, count_outcomes, caller, error, count):
+    tables.get_actor_table.return_value = [make_actor("RAY_KILL")]
+    attempt = gcs_pb2.TaskEvents.FromString(make_attempt(error, parent=b"call" + caller))
+    attempt.state_updates.state_ts_ns.pop(common_pb2.FINISHED, None)
+    counts = count_outcomes(attempt.SerializeToString())
+    assert (counts["unfinished"], counts["left_by_actors"].get("step", 0)) == ({"step": 1}, count)
+
+
+@pytest.mark.parametrize(
+    ("module", "is_library"),
+    [
+        ("ray.util.multiprocessing.pool", True),
+        ("engine.runners", True),
+        ("__main__", False),
+        ("shop.store", False),
+        ("stray.store", False),
+    ],
+)
+def test_only_the_applications_own_actors_are_advised_max_restarts(tables, tmp_path, module, is_library):
+    (tmp_path / "stray").mkdir()
+    (tmp_path / "engine.py").touch()
+    descriptor = {"python_function_descriptor": {"module_name": module}}
+    tables.get_actor_table.return_value = [make_actor("NODE_DIED", function_descriptor=descriptor)]
+    reader = GcsReader("internal", 0, [str(tmp_path)])
+    reader.refresh_job_ids()
+    events = [Event(0, "tally", "", reader.count_task_and_actor_outcomes()), Event(0, "fates", "", reader.read_fates())]
+    counts = OutcomeCounts.from_run("", events)
+    (hint,) = counts.fates.refine(advice.get_error_advice("ActorDiedError"))
+    assert ("max_restarts" in hint, f"the library {module}" in hint) == (not is_library, is_library)
+    assert bool(counts.fates.classes_without_restarts) != is_library
+    assert bool(counts.advise_on_dead_actors(OutcomeCounts.from_run("", []))) != is_library

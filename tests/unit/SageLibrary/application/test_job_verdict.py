@@ -160,3 +160,35 @@ def test_a_pool_gets_advice_only_if_it_has_shrunk(was_replaced):
     fates = Fates([ActorFate("Worker", ActorOutcome.DEAD, pulls_work=True, was_replaced=was_replaced)])
     hints = replace(run(dead={"Worker": 1}).outcome_counts, fates=fates).advise_on_dead_actors(run().outcome_counts)
     assert ("the busy actor Worker died for good: give it max_restarts" in str(hints)) != was_replaced
+
+
+@pytest.mark.parametrize(
+    ("baseline", "faulted", "control", "outcome"),
+    [
+        pytest.param(calls(3), calls(39, died=1), calls(40), "inconclusive", id="a short baseline"),
+        pytest.param(calls(39), calls(39, died=1), calls(40), "inconclusive", id="short by the lost call"),
+        pytest.param(calls(0), calls(0, died=1), calls(1), "inconclusive", id="the only call is unrecorded"),
+        pytest.param(calls(40), calls(44, died=1), calls(40), "passed", id="a batch was repeated"),
+        pytest.param(calls(3), calls(40), calls(40), "passed", id="no call failed"),
+        pytest.param(calls(3, rows="a"), calls(39, died=1, rows="a"), calls(40), "passed", id="equal result files"),
+    ],
+)
+def test_a_failed_call_passes_as_repeated_only_if_the_normal_count_is_certain(baseline, faulted, control, outcome):
+    assert verdict(baseline, faulted, control)[0] == outcome
+
+
+@pytest.mark.parametrize(
+    ("is_untouched", "left_by_actors", "expect", "state"),
+    [(True, 2, "15", "held"), (False, 2, "15", "not shown"), (True, 1, "15", "not shown"), (True, 2, "", "not shown")],
+    ids=["untouched", "a fault that can delay calls", "cancelled, or left by the driver", "no result"],
+)
+def test_the_result_decides_on_an_actors_unreported_calls_if_no_fault_reached_them(
+    is_untouched, left_by_actors, expect, state
+):
+    baseline = run("15", finished={"f": 6})
+    faulted = run("15", finished={"f": 4}, unfinished={"f": 2}, left_by_actors={"f": left_by_actors})
+    job = Job("job", ApplicationSources(Path(), (), {}), expected_text=expect)
+    results = JobRunChecker(job, [], baseline, lambda: baseline).evaluate_run(
+        replace(faulted, is_untouched=is_untouched)
+    )
+    assert (results[0].promise, results[0].state) == ("lose no work", state)
