@@ -10,6 +10,7 @@ from typing import cast
 
 from packaging.specifiers import SpecifierSet
 from robot.api import logger
+from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cli import DISTRIBUTION
 from sage_cluster.deployment.indexes import IndexSettings
@@ -21,8 +22,10 @@ from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, DeadlineError, InconclusiveError
 from SageLibrary.application.spec.versions import (
     LAB_RAY_VERSION_ENV_VAR,
-    OTHER_RELEASE_ADVICE,
+    OTHER_PYTHON_ADVICE,
     RAY_REQUIREMENT,
+    REQUIRED_RAY_METADATA_KEY,
+    describe_other_python,
     drop_test_tool_requirement,
     find_newest_ray_release,
     find_ray_requirement_of_dependency,
@@ -129,6 +132,7 @@ def _install(context: Context, all_requirements: list[str]) -> None:
     try:
         platforms = list(deployment.platforms())
         parsed_requirements, ray_release = read_declared_requirements(all_requirements), platforms[0].ray
+        _check_python(parsed_requirements, platforms[0].python)
         adapted_requirements = _adapt_to_ray_release(drop_test_tool_requirement(parsed_requirements), ray_release)
         requirements_to_install = (
             all_requirements
@@ -155,6 +159,12 @@ def _install(context: Context, all_requirements: list[str]) -> None:
         context.warm.record.packages = digest_requirements(all_requirements)
 
 
+def _check_python(requirements: Requirements, python: str) -> None:
+    """Raise InconclusiveError if the application needs another Python than the nodes have, which is not its fault."""
+    if problem := describe_other_python(requirements, python):
+        raise InconclusiveError(append_advice(problem, f"{OTHER_PYTHON_ADVICE}, or use machines that have one"))
+
+
 def _adapt_to_ray_release(requirements: Requirements, release: str) -> Requirements:
     """Check that the requirements allow the Ray release on the nodes, and return the requirements to install.
 
@@ -170,14 +180,21 @@ def _adapt_to_ray_release(requirements: Requirements, release: str) -> Requireme
 
 
 def make_other_release_error(required_versions: SpecifierSet, lab_release: str) -> InconclusiveError:
-    """Return the error for an application that needs another Ray than the lab has, which is no fault of its own."""
+    """Return the error for an application that needs another Ray than the lab has, which is no fault of its own.
+
+    The release that would fit is also recorded in the run's metadata, for `sage-test try` to start again with.
+    """
     problem = f"the application requires ray{required_versions}, but the lab has {lab_release}"
     try:
         release = find_newest_ray_release(required_versions)
     except ValueError:
         advice = f"only ray{get_supported_ray_versions()} is supported: use a release of that package which allows one"
     else:
-        advice = f"{OTHER_RELEASE_ADVICE}{release}, or install that release on the machines"
+        advice = (
+            f"use a container lab with {LAB_RAY_VERSION_ENV_VAR}={release}, or install that release on the machines"
+        )
+        if BuiltIn().robot_running:
+            BuiltIn().set_suite_metadata(REQUIRED_RAY_METADATA_KEY, release, top=True)
     return InconclusiveError(append_advice(problem, advice))
 
 

@@ -64,6 +64,15 @@ def test_each_fault_gets_the_moment_and_the_repetitions(tried, tmp_path):
     assert cells == [("when=log says 'epoch 4'", "times=3"), ()]
 
 
+@pytest.mark.parametrize(("options", "may_skip"), [("", True), ("--fault 'power cut'", False)])
+@pytest.mark.slow
+def test_only_a_fault_that_nobody_named_may_be_skipped(tried, tmp_path, options, may_skip):
+    assert tried(f"job.py {options} --save a.robot").exit_code == 0
+    tags = running.TestSuite.from_file_system(tmp_path / "a.robot").tests[0].tags
+    assert ("may-skip:power-cut" in tags, "may-skip:raylet-killed" in tags) == (may_skip, False)
+    assert run_module("robocop", "format", "--check", "--no-cache", "a.robot", cwd=tmp_path).returncode == 0
+
+
 def test_a_service_gets_promises_and_its_replicas_as_targets(tried, tmp_path):
     assert tried("serve.yaml --ask 'GET /a?b=1' --expect 42").exit_code == 0
     suite = running.TestSuite.from_file_system(tmp_path / "results/try/try.robot")
@@ -98,7 +107,8 @@ def test_a_dependency_and_an_upgrade_get_rows(tried, tmp_path):
     done = tried(f"{SHOP} --upgrade orders/v2.yaml")
     assert done.exit_code == 0, done.output
     rows = [test.body[0].args for test in running.TestSuite.from_file_system(tmp_path / "results/try/try.robot").tests]
-    assert ("power cut", "dependency postgresql", "5 s", "lose no write", "show no duplicate") in rows
+    assert ("dependency killed", "dependency postgresql", "5 s", "lose no write", "show no duplicate") in rows
+    assert ("power cut", "dependency postgresql", "5 s", "show no duplicate") in rows  # containers cannot show a loss
     assert (rows[-1][0], rows[-1][-1]) == ("no fault", "upgrade=orders/v2.yaml")
 
 
@@ -175,6 +185,16 @@ def test_the_lab_gets_the_ray_of_the_project(tried, tmp_path, pin, release):
     assert (tried("job.py").exit_code, os.environ["SAGE_LAB_RAY"]) == (0, release)
 
 
+@pytest.mark.parametrize(
+    "options", ["--should 'lose no write'", "--fault 'power cut' --target 'dependency postgresql'"]
+)
+def test_a_chosen_power_cut_or_promise_about_writes_is_kept(tried, tmp_path, options):
+    assert tried(f"{SHOP} {options}").exit_code == 0
+    assert (
+        "power cut    dependency postgresql    5 s    lose no write" in (tmp_path / "results/try/try.robot").read_text()
+    )
+
+
 def test_a_read_by_id_promises_nothing_about_duplicates(tried, tmp_path):
     done = tried("orders/serve.yaml --ask 'POST /' --body '{{unique}}' --read-back '/orders/{{response.id}}'")
     assert done.exit_code == 0, done.output
@@ -202,3 +222,35 @@ def test_the_faults_that_were_not_tried_are_named(tried, monkeypatch):
 def test_the_release_of_another_lab_is_left_to_the_run(tried, monkeypatch):
     monkeypatch.setattr(try_application, "_will_build_default_lab", lambda: False)
     assert tried("job.py -r ray==2.9.0").exit_code == 0
+
+
+@pytest.mark.parametrize(("project", "lock", "status"), [(">=3.99", ">=3", 2), (">=3", ">=3.99", 2), (">=3", ">=3", 0)])
+def test_a_project_for_another_python_is_refused_before_a_lab_is_made(tried, tmp_path, project, lock, status):
+    (tmp_path / "pyproject.toml").write_text(
+        f'[project]\nname = "a"\nversion = "1"\nrequires-python = "{project}"\ndependencies = ["six"]'
+    )
+    (tmp_path / "uv.lock").write_text(
+        f'version = 1\nrequires-python = "{lock}"\n[[package]]\nname = "six"\nversion = "1"'
+    )
+    done = tried("job.py")
+    assert (done.exit_code, "requires Python >=3.99" in done.output) == (status, bool(status)), done.output
+
+
+@pytest.mark.parametrize(("required", "releases"), [("==2.55.1", ["", "2.55.1"]), ("==2.6.3", [""])])
+def test_it_starts_again_with_the_ray_that_a_dependency_requires(tried, tmp_path, monkeypatch, required, releases):
+    (tmp_path / "needs_ray.py").write_text(
+        "from packaging.specifiers import SpecifierSet\n"
+        "from SageLibrary.application import packages\n"
+        f"def install(): raise packages.make_other_release_error(SpecifierSet('{required}'), '2.61.0')"
+    )
+    suite, seen = running.TestSuite("Try"), []
+    suite.resource.imports.library(str(tmp_path / "needs_ray.py"))
+    suite.tests.create("Row").body.create_keyword("Install")
+
+    def run_suite(directory, *_):
+        seen.append(os.environ["SAGE_LAB_RAY"])
+        return suite.run(outputdir=str(directory), console="none").return_code
+
+    monkeypatch.setattr(run, "run_suites", run_suite)
+    done = tried("job.py")
+    assert (done.exit_code, seen) == (0, releases), done.output

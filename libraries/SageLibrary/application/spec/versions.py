@@ -9,17 +9,19 @@ from dataclasses import replace
 from importlib.metadata import PackageNotFoundError, requires, version
 
 from packaging.requirements import Requirement
-from packaging.specifiers import SpecifierSet
+from packaging.specifiers import InvalidSpecifier, SpecifierSet
 from packaging.utils import canonicalize_name
 from packaging.version import Version
 
 from sage_cli import DISTRIBUTION
+from sage_cluster.deployment.project_files import read_toml
 from sage_cluster.deployment.requirements import Requirements, get_ray_serve_constraints, read_requirements
 
 LAB_RAY_VERSION_ENV_VAR = "SAGE_LAB_RAY"
 RAY_REQUIREMENT = "ray[default]"
-OTHER_RELEASE_ADVICE = f"use a container lab with {LAB_RAY_VERSION_ENV_VAR}="
-"""The release follows this advice directly."""
+REQUIRED_RAY_METADATA_KEY = "Required Ray"
+"""The top suite's metadata that names the release which the application needs instead of the lab's."""
+OTHER_PYTHON_ADVICE = f"install {DISTRIBUTION} into such a Python, which a container lab then uses"
 _RAY_DEPENDENCY_PATTERN = re.compile(
     r"depends? on ray(?:\[[\w,-]+\])?(?:\{[^}]*\})?((?:,?(?:[<>]=?|[=!]=)\d+(?:\.\d+)*(?:\.\*)?)+)"
 )
@@ -79,6 +81,19 @@ def find_required_ray_release(requirements: Iterable[str]) -> str:
     return (
         "" if allowed_versions.contains(version("ray"), prereleases=True) else find_newest_ray_release(allowed_versions)
     )
+
+
+def describe_other_python(requirements: Requirements, python: str) -> str:
+    """Return the problem if a project or its lock file excludes this version of Python, else an empty string."""
+    for project in requirements.projects:
+        tables = {project.file: read_toml(project.file, "project")}
+        tables |= {project.lockfile: read_toml(project.lockfile)} if project.lockfile else {}
+        for file, table in tables.items():
+            required = str(table.get("requires-python", ""))
+            with suppress(InvalidSpecifier):  # the installation reports a malformed file
+                if not SpecifierSet(required).contains(Version(python.rstrip("+")).base_version):
+                    return f"{file} requires Python {required}, but the lab has {python}"
+    return ""
 
 
 def find_ray_requirement_of_dependency(resolver_message: str, release: str) -> SpecifierSet | None:

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
+from platform import python_version
 from typing import TYPE_CHECKING
 
 import click
@@ -198,6 +199,7 @@ def try_job(
     )
     try:
         trial = Trial.from_options(trial_options)
+        _refuse_other_python(trial.definition.sources.requirements)
         _select_compatible_ray_release(trial.definition.sources.requirements)
     except ValueError as error:
         raise _make_usage_error(str(error)) from error
@@ -256,6 +258,20 @@ def _will_build_default_lab() -> bool:
     return not has_custom_lab and (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) == DEFAULT_PROVIDER
 
 
+def _refuse_other_python(requirements: tuple[str, ...]) -> None:
+    """Raise ValueError if the project excludes this Python, which the default lab's nodes would run."""
+    from SageLibrary.application.spec.versions import (
+        OTHER_PYTHON_ADVICE,
+        describe_other_python,
+        read_declared_requirements,
+    )
+
+    if _will_build_default_lab() and (
+        problem := describe_other_python(read_declared_requirements(requirements), python_version())
+    ):
+        raise ValueError(f"{problem}; {OTHER_PYTHON_ADVICE}")
+
+
 def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:
     """Select a Ray release for the lab that meets the application's requirements. Raises ValueError on failure."""
     from SageLibrary.application.spec.versions import LAB_RAY_VERSION_ENV_VAR, find_required_ray_release
@@ -269,17 +285,17 @@ def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:
 
 def _select_release_of_dependency(directory: Path) -> bool:
     """Select the Ray release that the last run has found a dependency to require. Return whether there is one."""
-    from sage_test.running.run import read_finished_tests
-    from SageLibrary.application.spec.versions import LAB_RAY_VERSION_ENV_VAR, OTHER_RELEASE_ADVICE
+    from sage_results.report.outputs import read_robot_output
+    from sage_test.running.run import find_output_file
+    from SageLibrary.application.spec.versions import LAB_RAY_VERSION_ENV_VAR, REQUIRED_RAY_METADATA_KEY
 
     if os.environ.get(LAB_RAY_VERSION_ENV_VAR) or not _will_build_default_lab():
         return False
-    messages = "\n".join(test.message for test in read_finished_tests(directory))
-    if match := re.search(rf"{OTHER_RELEASE_ADVICE}(\d+(?:\.\d+)+)", messages):
-        os.environ[LAB_RAY_VERSION_ENV_VAR] = match[1]
-        click.echo(f"\na dependency requires another Ray: starting again with {LAB_RAY_VERSION_ENV_VAR}={match[1]}")
+    if release := read_robot_output(find_output_file(directory)).suite.metadata.get(REQUIRED_RAY_METADATA_KEY):
+        os.environ[LAB_RAY_VERSION_ENV_VAR] = release
+        click.echo(f"\na dependency requires another Ray: starting again with {LAB_RAY_VERSION_ENV_VAR}={release}")
         click.echo("set that variable to skip the first attempt")
-    return bool(match)
+    return bool(release)
 
 
 def _make_usage_error(message: str) -> click.UsageError:

@@ -50,3 +50,16 @@ def test_packages_that_the_managers_refuse_are_no_failure_of_the_application():
     context.deployment.deploy.return_value = OperationResult("deploy", error="the wheel is damaged")
     with pytest.raises(InconclusiveError, match=r"(?s)never ran.*damaged"):
         packages._deploy_packages_and_restart_cluster(context)
+
+
+def test_a_project_for_another_python_is_no_failure_of_the_application(tmp_path):
+    project = tmp_path / "pyproject.toml"
+    (tmp_path / "uv.toml").touch()
+    project.write_text('[project]\nname = "a"\nversion = "1"\nrequires-python = ">=3.13"\ndependencies = []')
+    context = MagicMock()
+    context.deployment.platforms.return_value = [MagicMock(python="3.12.1", ray="")]
+    with pytest.raises(InconclusiveError, match=r"requires Python >=3\.13, but the lab has 3\.12\.1"):
+        packages._install(context, [str(project)])
+    context.deployment.platforms.return_value = [MagicMock(python="3.13.0rc1", ray="")]
+    packages._install(context, [str(project)])
+    context.deployment.deploy.assert_called_once()
