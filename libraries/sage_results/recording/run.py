@@ -209,7 +209,7 @@ def _get_adapter() -> TypeAdapter[Run]:
     return TypeAdapter(Run)
 
 
-def _try_read_json(path: Path) -> object:
+def _try_read_json(path: Path) -> Any:  # noqa: ANN401 - whatever the file holds
     try:
         return json.loads(path.read_bytes())
     except (OSError, ValueError, RecursionError):

@@ -48,7 +48,7 @@ from sage_test.running.rows import make_row_and_repeat_options
 
 LOG_FILE_NAME, ROBOT_REPORT_FILE_NAME = "log.html", "report.html"
 OLD_RESULTS_DIRECTORY_NAME = ".earlier"
-RESULT_FILE_AND_DIR_NAMES = (
+RESULT_FILE_NAMES = (
     OUTPUT_FILE_NAME,
     OUTPUT_FILE_NAME + PARTIAL_SUFFIX,
     PAGE,
@@ -56,7 +56,6 @@ RESULT_FILE_AND_DIR_NAMES = (
     RECORDINGS_FILE_NAME,
     LOG_FILE_NAME,
     ROBOT_REPORT_FILE_NAME,
-    PARALLEL_RESULTS_NAME,
 )
 ATTEMPT_DIRECTORY_PATTERN = re.compile(r"attempt-(\d+)")
 
@@ -113,7 +112,9 @@ def _find_result_paths(directory: Path) -> list[Path]:
     return [
         path
         for path in directory.glob("*")
-        if path.name in RESULT_FILE_AND_DIR_NAMES or ATTEMPT_DIRECTORY_PATTERN.fullmatch(path.name)
+        if path.name in RESULT_FILE_NAMES
+        or ATTEMPT_DIRECTORY_PATTERN.fullmatch(path.name)
+        or (path.name == PARALLEL_RESULTS_NAME and list_process_directories(directory))  # not of a refused run
     ]
 
 

@@ -43,4 +43,14 @@ def test_a_row_that_never_began_is_named_by_its_fault(results, capsys):
 
 def test_the_json_has_only_the_full_name(results: Path) -> None:
     (test,) = json.loads(format_results_as_json(read_finished_tests(results)))["tests"]
-    assert set(test) == {"name", "outcome", "seconds", "flaky", "message", "place", "not_checked", "rows"}
+    assert set(test) == {
+        "name",
+        "outcome",
+        "seconds",
+        "flaky",
+        "message",
+        "place",
+        "not_checked",
+        "rows_not_run",
+        "rows",
+    }

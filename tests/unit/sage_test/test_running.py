@@ -95,18 +95,20 @@ def test_wrong_usage_is_reported(fails_once: Path, arguments: tuple[str, ...], w
 
 @pytest.mark.slow
 @pytest.mark.parametrize("processes", ["1", "2"])
-def test_what_robot_refuses_leaves_the_last_result_alone(
+def test_what_robot_refuses_keeps_the_last_result_apart(
     sage_test: Run, fails_once: Path, tmp_path: Path, processes: str
 ) -> None:
     (tmp_path / "two.robot").write_text(fails_once.read_text())
     results = tmp_path / "results"
-    for name in ("output.xml", "run.html", "run.json", "attempt-1/output.xml", "pabot_results/0/run.html"):
+    for name in ("output.xml", "run.html", "run.json", "attempt-1/output.xml", "pabot_results/0/robot_stdout.out"):
         (results / name).parent.mkdir(parents=True, exist_ok=True)
         (results / name).write_text("of an earlier run")
-    before = {path: path.read_text() for path in results.rglob("*.*") if path.is_file()}
-    done = sage_test("run", "--include", "TYPO", "once.robot", "two.robot", PROCESSES=processes)
-    assert done.returncode == 2, done.stdout
-    assert {path: path.read_text() for path in results.rglob("*.*") if path.is_file()} == before
+    before = {path.relative_to(results): path.read_text() for path in results.rglob("*.*") if path.is_file()}
+    for _ in range(2):
+        done = sage_test("run", "--include", "TYPO", "once.robot", "two.robot", PROCESSES=processes)
+        assert done.returncode == 2, done.stdout
+    assert {name: (results / ".earlier" / name).read_text() for name in before} == before
+    assert not any((results / name).exists() for name in before)
 
 
 @pytest.mark.slow
