@@ -135,7 +135,7 @@ fix:
   # Keywords of the suites
   ManagersError: Correct the name or the module as [`sage-test compare`](commands.md#sage-test-compare) says.
   AssertionError: See the step in log.html, and the evidence that the failed test names.
-  SkipExecution: Run the test on a lab that can do it, or leave it skipped.
+  GapError: Run the test on a lab that can do it, or give it the tag that the message names.
   RuntimeError: Report it with the log.html of the run.
   ModelMismatchError: Repeat the run with its seed ([running-tests.md](running-tests.md)), and start at the first line that differs.
   AttributeError: Check the spelling; [upgrading.md](upgrading.md) says which names are public.

@@ -10,7 +10,12 @@ Test Teardown     Heal Every Fault
 Test Timeout      45 minutes
 Test Template     Job Should Survive
 
-Test Tags         destructive
+Test Tags    destructive
+...          may-skip:power-cut
+...          may-skip:evicted
+...          may-skip:frozen
+...          may-skip:isolated
+...          may-skip:dashboard-killed
 
 
 *** Test Cases ***

@@ -10,7 +10,16 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      15 minutes
 
-Test Tags         applications    orchestration    destructive
+Test Tags    applications
+...          orchestration
+...          destructive
+...          may-skip:power
+...          may-skip:freeze
+...          may-skip:cluster-link
+...          may-skip:new-worker
+...          may-skip:shared-directory
+...          may-skip:shared-directory-full
+...          may-skip:shared-directory-gone
 
 
 *** Test Cases ***

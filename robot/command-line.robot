@@ -10,7 +10,7 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Cluster Is Running
 Test Timeout      5 minutes
 
-Test Tags         command-line    service
+Test Tags         command-line    service    may-skip:new-worker
 
 
 *** Test Cases ***
@@ -212,6 +212,7 @@ The Reconcile Command Drains A Node That Is Not In The Configuration
     [Documentation]    Ray was started on a machine that is not in the configuration. It is drained even while a
     ...    configured worker does not answer. That worker does not block a restart of the others; a rolling restart is
     ...    refused until it is removed from the configuration.
+    [Tags]    may-skip:slow-lab
     Given Start Ray Manually    new-worker
     Then Command Should Exit With    0    status    new-worker: Ray calls it ALIVE    not in the configuration
     And Command Should Exit With    0    reconcile --dry-run    drain it

@@ -9,7 +9,13 @@ Suite Setup       Bring The Lab Up
 Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Timeout      2 minutes
 
-Test Tags         connection    quick
+Test Tags    connection
+...          quick
+...          may-skip:power
+...          may-skip:unplug
+...          may-skip:freeze
+...          may-skip:cluster-link
+...          may-skip:ssh-server
 
 
 *** Variables ***

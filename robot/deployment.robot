@@ -10,7 +10,7 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Clean Up And Delete All Deployed Releases
 Test Timeout      5 minutes
 
-Test Tags         deployment    orchestration
+Test Tags         deployment    orchestration    may-skip:unplug    may-skip:new-worker
 
 
 *** Variables ***

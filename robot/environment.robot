@@ -11,7 +11,12 @@ Test Setup        Hide Python On All Nodes
 Test Teardown     Stop The Cluster And Restore The Nodes
 Test Timeout      20 minutes
 
-Test Tags         upgrade    orchestration    destructive
+Test Tags    upgrade
+...          orchestration
+...          destructive
+...          may-skip:unplug
+...          may-skip:cluster-link
+...          may-skip:new-worker
 
 
 *** Variables ***

@@ -13,12 +13,21 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      5 minutes
 
-Test Tags         failure    orchestration    destructive
+Test Tags    failure
+...          orchestration
+...          destructive
+...          may-skip:power
+...          may-skip:unplug
+...          may-skip:freeze
+...          may-skip:cluster-link
+...          may-skip:ssh-server
+...          may-skip:supervisor
 
 
 *** Test Cases ***
 Manually Started Worker Joins Within The Time Limit
     [Documentation]    How long Ray itself needs to start on a node: the baseline for the repairs of this run.
+    [Tags]    may-skip:slow-lab
     Given Stop Workers    worker-1
     And The Operation Should Succeed
     When Start Ray Manually    worker-1
@@ -39,6 +48,7 @@ Processes
 
 Raylets And The Dashboard Are Restarted After They Exit
     [Documentation]    All workers' raylets unregister at the same time. Ray can run without the dashboard.
+    [Tags]    may-skip:dashboard
     [Template]    Fault Should Be Repaired
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED
     raylet terminated    all workers    0 s    noticed=2 s    repaired=60 s
@@ -70,7 +80,7 @@ Briefly Frozen Nodes Recover Without A Repair
 
 Brief Network Partitions Need No Repair
     [Documentation]    The cut is shorter than Ray's own timeout: the supervisor waits for the nodes behind it.
-    [Tags]    smoke
+    [Tags]    smoke    may-skip:rejecting
     [Template]    Fault Should Need No Repair
     # FAULT    TARGET    LASTING    NOTICED
     isolated    all workers    3 s    noticed=5 s
@@ -93,6 +103,7 @@ Briefly Unplugged Nodes Need No Repair
 
 Slow Or Lossy Links Raise No Alarm
     [Documentation]    Slow and lossy, but not cut: no alarm. Delay needs a kernel with sch_netem, else it is skipped.
+    [Tags]    may-skip:delayed
     [Template]    Fault Should Raise No Alarm
     # FAULT    TARGET    LASTING
     lossy    all workers    4 s
@@ -132,7 +143,7 @@ Stopped SSH Server Is Reported
 
 Resource Exhaustion Is Not Mistaken For A Node Failure
     [Documentation]    A busy node must not be taken for a dead one.
-    [Tags]    cgroup
+    [Tags]    cgroup    may-skip:process-limit
     [Template]    Fault Should Raise No Alarm
     # FAULT    TARGET    LASTING
     cpu hog    every node    4 s
@@ -142,6 +153,7 @@ Resource Exhaustion Is Not Mistaken For A Node Failure
 
 Clock Jump Raises No Alarm
     [Documentation]    Nodes that share this machine's clock cannot have a wrong one: skipped in the container lab.
+    [Tags]    may-skip:clock
     [Template]    Fault Should Raise No Alarm
     # FAULT    TARGET    LASTING
     clock jumped    one worker    4 s

@@ -11,7 +11,7 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Cluster Is Stopped
 Test Timeout      4 minutes
 
-Test Tags         field    service    destructive
+Test Tags         field    service    destructive    may-skip:dashboard
 
 
 *** Test Cases ***
@@ -218,8 +218,7 @@ Another Cluster Using The Same Temp Dir Is Left Alone
 
 Delayed Operation Does Not Override Another Operator's Stop Command
     [Documentation]    Two operators name the head differently, so they share no lease for the same worker. The first
-    ...    operator's command is delayed on that worker until the second operator's stop is running, and must then give
-    ...    up.
+    ...    operator's command is delayed on that worker until the second operator's stop is running, and must give up.
     [Setup]    The Cluster Is Running
     Given Slow Down Ray Shutdown On Node    worker-1
     And Configure    cluster.stop_timeout    8
@@ -231,6 +230,8 @@ Delayed Operation Does Not Override Another Operator's Stop Command
     And Run On Node    worker-1    rm /home/sage/held-up
     Then Background Operation Should End
     And The Operation Should Succeed
+    And Background Operation Should End
+    And The Operation Should Fail
     [Teardown]    Clean Up After The Test
 
 Two Workers Can Run On One Machine

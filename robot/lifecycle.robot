@@ -8,7 +8,7 @@ Suite Setup       Bring The Lab Up Without A Supervisor
 Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Timeout      3 minutes
 
-Test Tags         lifecycle    service
+Test Tags         lifecycle    service    may-skip:managers
 
 
 *** Test Cases ***
@@ -43,6 +43,7 @@ A Task Runs On Every Node
     Then A Task Should Run On Nodes    @{NODES}
 
 Dashboard Answers
+    [Tags]    may-skip:dashboard
     Given The Cluster Is Running
     Then The Dashboard Should Answer
 
@@ -56,7 +57,7 @@ Conda Environment Is Activated Where Configured
     [Teardown]    Restore The Configuration
 
 One Unreachable Worker Holds Up No Other
-    [Tags]    destructive
+    [Tags]    destructive    may-skip:unplug
     Given The Cluster Is Running
     And Stop All Workers And Unplug One Of Them    worker-2
     When Start The Cluster

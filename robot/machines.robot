@@ -10,7 +10,16 @@ Test Teardown     Heal Every Fault
 Test Timeout      3 minutes
 Test Template     Lab Should Inject And Heal The Fault
 
-Test Tags         machines    orchestration    destructive
+Test Tags    machines
+...          orchestration
+...          destructive
+...          may-skip:own-kernel
+...          may-skip:reset
+...          may-skip:clock
+...          may-skip:own-disk
+...          may-skip:delayed
+...          may-skip:cluster-link
+...          may-skip:write-protection
 
 
 *** Test Cases ***    FAULT    TARGET

@@ -9,7 +9,7 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      15 minutes
 
-Test Tags         applications    orchestration    destructive
+Test Tags         applications    orchestration    destructive    may-skip:power    may-skip:shared-directory
 
 
 *** Test Cases ***

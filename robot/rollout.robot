@@ -10,7 +10,7 @@ Test Setup        Start The Cluster With Version    good
 Test Teardown     Stop The Cluster And Delete Its Releases
 Test Timeout      6 minutes
 
-Test Tags         deployment    orchestration    destructive
+Test Tags         deployment    orchestration    destructive    may-skip:new-worker
 
 
 *** Test Cases ***

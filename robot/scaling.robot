@@ -10,7 +10,13 @@ Test Setup        Ensure The Cluster Is Running With Two Workers
 Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
 
-Test Tags         scaling    orchestration
+Test Tags    scaling
+...          orchestration
+...          may-skip:managers
+...          may-skip:power
+...          may-skip:unplug
+...          may-skip:ssh-server
+...          may-skip:new-worker
 
 
 *** Variables ***

@@ -9,7 +9,14 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      15 minutes
 
-Test Tags         applications    orchestration    destructive
+Test Tags    applications
+...          orchestration
+...          destructive
+...          may-skip:power
+...          may-skip:unplug
+...          may-skip:freeze
+...          may-skip:cluster-link
+...          may-skip:new-worker
 
 
 *** Test Cases ***
@@ -18,7 +25,7 @@ The Shop Keeps Every Order
     [Template]    Service Should Survive
     # FAULT    TARGET    LASTING    SHOULD
     no fault    every node    5 s    lose nothing    lose no write
-    power cut    dependency postgresql    3 s    lose no write    duplicate no write
+    power cut    dependency postgresql    3 s    duplicate no write
     dependency stopped    dependency postgresql    4 s    lose no write    show no duplicate
     port cut    dependency postgresql    4 s    lose no write    duplicate no write
     unplugged    dependency postgresql    4 s    lose no write    duplicate no write

@@ -8,7 +8,7 @@ Suite Setup       Bring The Lab Up Without A Supervisor    lean=True    shared=T
 Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Timeout      8 minutes
 
-Test Tags         status    service    destructive
+Test Tags         status    service    destructive    may-skip:power    may-skip:unplug    may-skip:freeze
 
 
 *** Test Cases ***
@@ -33,6 +33,7 @@ Status Distinguishes Crashed, Hung And Unreachable Nodes
 Dead Dashboard Does Not Prevent Workers From Starting
     [Documentation]    A start reports the dashboard, and still starts the workers. Other problems are reported as well:
     ...    here no other Python can start, so there is no supervisor. The error has the end of its log.
+    [Tags]    may-skip:dashboard
     [Setup]    The Cluster Is Running
     Given Stop Workers    worker-1
     And The Operation Should Succeed

@@ -9,7 +9,13 @@ Suite Setup       Set Up A Large Lab    ${LAB_WORKERS}
 Suite Teardown    Tear Down The Lab
 Test Timeout      60 minutes
 
-Test Tags         stress    orchestration    slow    destructive
+Test Tags    stress
+...          orchestration
+...          slow
+...          destructive
+...          may-skip:power
+...          may-skip:unplug
+...          may-skip:new-worker
 
 
 *** Variables ***

@@ -11,7 +11,7 @@ Test Setup        Ensure The Shared Cluster Is Running
 Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
 
-Test Tags         team    orchestration    destructive
+Test Tags         team    orchestration    destructive    may-skip:power    may-skip:unplug    may-skip:new-worker
 
 
 *** Test Cases ***

@@ -9,7 +9,12 @@ Suite Teardown    Restore The Host Names And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      20 minutes
 
-Test Tags         training    orchestration    destructive
+Test Tags    training
+...          orchestration
+...          destructive
+...          may-skip:power
+...          may-skip:cluster-link
+...          may-skip:shared-directory
 
 
 *** Test Cases ***

@@ -12,7 +12,7 @@ Test Setup        Start The Cluster With Ray Version    ${BEFORE}
 Test Teardown     Restore The Configuration
 Test Timeout      5 minutes
 
-Test Tags         upgrade    service    slow
+Test Tags         upgrade    service    slow    may-skip:other-ray
 
 
 *** Variables ***

@@ -14,7 +14,7 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Faults And Stop The Workload
 Test Timeout      5 minutes
 
-Test Tags         work    orchestration    destructive
+Test Tags         work    orchestration    destructive    may-skip:power    may-skip:freeze    may-skip:cluster-link
 
 
 *** Variables ***
@@ -25,6 +25,7 @@ ${PULL_RETRY_MS}    2000
 *** Test Cases ***
 Workloads Survive Process Faults
     [Documentation]    Ray reruns what it may, and reports the rest as failed.
+    [Tags]    may-skip:dashboard
     [Template]    Work Should Survive
     # FAULT    TARGET    LASTING    WORKLOAD    SHOULD
     raylet killed    one worker    0 s    tasks, actors    lose nothing    fail as documented    stall at most 10 s
@@ -51,7 +52,7 @@ Workloads Survive Node Faults
 
 Workloads Survive Network Faults
     [Documentation]    A cut shorter than Ray's own timeout costs time, and nothing else.
-    [Tags]    slow
+    [Tags]    slow    may-skip:rejecting
     [Template]    Work Should Survive
     # FAULT    TARGET    LASTING    WORKLOAD    SHOULD
     isolated    one worker    5 s    tasks, named actor    lose nothing    fail as documented    stall at most 15 s
@@ -62,7 +63,7 @@ Workloads Survive Network Faults
 
 Workloads Survive Disk Faults And Resource Exhaustion
     [Documentation]    Meanwhile, objects that do not fit into memory are read from the nodes' disks.
-    [Tags]    slow
+    [Tags]    slow    may-skip:write-protection
     [Template]    Work Should Survive
     # FAULT    TARGET    LASTING    WORKLOAD    SHOULD
     disk full    one worker    5 s    objects    fail as documented    stall at most 15 s
@@ -75,7 +76,7 @@ Workloads Survive Disk Faults And Resource Exhaustion
 SAGE Streaming Job Survives Worker Faults
     [Documentation]    SAGE does not notice that a part of the stream died: its user has to submit it again. Its last
     ...    releases for Ray run on Python 3.11 only; elsewhere this is skipped.
-    [Tags]    slow
+    [Tags]    slow    may-skip:python
     [Template]    Work Should Survive
     # FAULT    TARGET    LASTING    WORKLOAD    SHOULD
     raylet killed    one worker    0 s    sage stream    lose nothing    stall at most 60 s

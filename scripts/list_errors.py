@@ -28,7 +28,7 @@ SECTION_TITLES_BY_PACKAGE = {
     "sage_cli": "All commands",
 }
 RUNTIME_VALUE_PLACEHOLDER = "…"
-ERROR_CLASS_SUFFIXES = ("Error", "SkipExecution", "ClickException")
+ERROR_CLASS_SUFFIXES = ("Error", "ClickException")
 EXTERNAL_ERROR_DESCRIPTIONS = {
     "AssertionError": "A check failed. The message gives the actual and the expected value.",
     "AttributeError": "A program used a name that the module does not have.",
@@ -42,7 +42,6 @@ EXTERNAL_ERROR_DESCRIPTIONS = {
     "RuntimeError": "A keyword was called out of order.",
     "TypeError": "An argument has the wrong type.",
     "TimeoutError": "The other side did not answer in time.",
-    "SkipExecution": "The test is skipped because the lab or the managers lack a capability that it needs.",
     "UsageError": "The command line is invalid.",
     "ValueError": "A value is invalid. For a configuration file, the text follows the file, line, key and `expected`.",
 }

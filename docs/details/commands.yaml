@@ -606,7 +606,7 @@ sage-lab up: |
 
   - Each machine has one CPU, because a second emulated CPU slows it down.
   - `SAGE_RAY=ray==2.49.2 vagrant up` installs a release that starts faster.
-  - A plain `ray start` can miss the raylet's 15 s for its agents, so `Start Ray Manually` then skips its test.
+  - A plain `ray start` can miss the raylet's 15 s for its agents, so `Start Ray Manually` then has the gap `may-skip:slow-lab`.
   - If only root can open `/dev/kvm`, libvirt probes QEMU again at every step, which is slow. `vagrant up` prints the fix.
 
   #### Inventory keys
@@ -621,7 +621,7 @@ sage-lab up: |
   The suites also need the following, which `up` does not check:
 
   - the user `sage`, and the node names `head`, `worker-1`, `worker-2` and so on. The names must resolve on the controller and on every
-    machine; leave `host` out. Without a spare called `new-worker`, the tests that need it are skipped;
+    machine; leave `host` out. Without a spare called `new-worker`, our tests that need it are skipped;
   - `--variable WORKER_COUNT:3` or the like, unless there are two workers;
   - coreutils and procps; for the conda test, a conda environment `sage` with Ray on the workers;
   - for partitions and link faults: nftables, iproute2, a cluster link named `cluster0`, and a `control_address` on another link.
@@ -713,9 +713,10 @@ sage-test check: |
   | an unknown variable, an unset `{{env.NAME}}`, or a latency limit without a unit | warning |
   | a fault of the GCS or dashboard on a worker, with no `head move` before it | warning |
   | a wrong value in the Variables table or a variable file | warning, because a run may replace it |
-  | an operation whose result no step reads | warning; if it fails in a run, the test is listed as not checked |
-  | a step inside `[Documentation]` or `[Tags]`; a variable without its `$`; a condition in two cells; a value that begins with `#` | warning; a real run also lists it as not checked |
-  | a step without indentation, which becomes a test's name; `The Cluster Is Running` after `Then`, where it starts the nodes itself; a test without a check | warning; a real run also lists it as not checked |
+  | an operation whose result no step reads | warning; if it fails in a run, so does the test |
+  | a step inside `[Documentation]` or `[Tags]`; a variable without its `$`; a condition in two cells; a value that begins with `#` | warning; in a real run the test is inconclusive |
+  | a step without indentation, which becomes a test's name; `The Cluster Is Running` after `Then`, where it starts the nodes itself | warning; in a real run the test is inconclusive |
+  | a test without a check | warning; a real run also lists it as not checked |
 
   Values are followed into your own keywords, `VAR` and plain `FOR` loops, but not past a condition. A value that a step returns is checked only
   in the run. `check` and `plan` take `--variable`, `--variablefile`, `--argumentfile` and `ROBOT_OPTIONS`, as `run` does.
@@ -729,7 +730,8 @@ sage-test run: |
   A run uses a lab from `sage-lab up` or `vagrant up`, and leaves it up. Otherwise it creates one, or reuses a leftover one, and
   removes it at the end.
 
-  - A test that needs a missing node is skipped, with the command that adds the node. Surplus workers stay outside of the cluster.
+  - A test that needs a missing node is inconclusive unless it declares the gap; the message has the command that adds the node.
+    Surplus workers stay outside of the cluster.
   - A lab with a stopped node or an active fault is an error, as is one that contradicts `SAGE_LAB_PROVIDER` or `SAGE_LAB_RAY`.
   - `SAGE_ACCELERATION` demands Vagrant's machines with that acceleration. The run creates them only if `SAGE_LAB_PROVIDER` is `vagrant` or
     `vm`. Any other lab is an error.
@@ -743,10 +745,12 @@ sage-test run: |
   as does `KEEP_LAB=on-fail`. The next run on that lab warns, heals the faults, stops the cluster and restores the lab's own configuration.
   It does not undo a test's other changes on the nodes, such as files and their permissions.
 
-  A killed run's `output.xml` is unreadable, so `sage-test verdict results/output.xml` reads the finished tests from `output.xml.partial`.
-  One more, inconclusive entry, "Rest Of The Run", says that the run was interrupted. `run.html` shows the same, but may lack the last
-  tests if they were short. There is no `log.html`, and the run cannot be merged or rerun. A parallel run has these files per suite, below
-  `pabot_results`.
+  If a run is killed, or Robot crashes or fills the disk, `sage-test verdict results/output.xml` reads the finished tests from
+  `output.xml.partial`. One more, inconclusive entry, "Rest Of The Run", stands for the others. `run.html` shows the same, but may lack the
+  last tests if they were short. There is no `log.html`, and the run cannot be rerun. The same entry stands for a parallel process that
+  broke off, and for a shard that is missing from a merge.
+
+  If `sage-test run` cannot begin, for example because no test matches, the last run's files are in `results/.earlier`.
 
   #### Progress and parallel runs
 
@@ -757,6 +761,19 @@ sage-test run: |
   Reruns of a parallel run are sequential. Plain `pabot`, also with `--testlevelsplit`, likewise gives each process a lab, and writes one
   `run.html`.
 
+  Each process takes the first lab `NAME-0`, `NAME-1`, ... that no other process is using.
+
+  #### Secrets in the results
+
+  | where | what is left out |
+  |---|---|
+  | options, settings and command lines | a `Secret`, a URL's login, and any value whose name ends in `key` or has a word such as `password` or `token` |
+  | the configuration in the evidence | also comments, commands such as `setup_commands`, and all values of `env` except Ray's own settings |
+  | collected logs | the values that were left out of the configuration, unless they are paths or have fewer than 8 characters |
+  | evidence of existing machines | other users' files and logs, and the arguments of every program but the cluster user's Ray |
+
+  Plain `pabot` writes all variables into `pabot_results/*/*_argfile.txt`; `sage-test run --processes` removes these files.
+
   #### When a slow test is infra
 
   A test that is too slow is infra, not failed, if the lab lost that time to a host stall or to other programs' CPU use:
@@ -765,6 +782,9 @@ sage-test run: |
   |---|---|---|
   | a step with a deadline | is at least 40 % of the step | a step times out after 30 s, of which the lab lost 12 s or more |
   | a wait under `stall at most` | is at least 40 % of the wait; or covers the excess, and is at least a tenth of the wait | a request waits 13 s against a limit of 10 s, and the lab lost 3 s or more |
+
+  A failed operation counts as too slow only if its [result](python-api.md#operationresult) has `timed_out`, so not if anything else went wrong
+  too. The messages of outside managers are also searched for words such as "timed out".
 
   Load inside the lab, such as `cpu hog`, does not count, and a wrong result is never infra. CPU contention is read from the pressure statistics of the lab's cgroup.
   Without those (Vagrant, Compose, existing machines, rootless labs, no cgroup v2 mount), only host stalls are detected.
@@ -835,6 +855,7 @@ sage-test try: |
   - `--dependency` takes the arguments of `Start Dependency`, quoted as for a shell. Each dependency is killed, powered off, frozen and
     isolated; the default promises on availability do not apply to these rows.
   - Writes that are read back get the promises `lose no write` and `show no duplicate`, unless `--should` names a promise about writes.
+    On containers, the default rows that cut the store's power leave out `lose no write`, which [cannot be shown](applications.md#dependencies) there.
   - `--upgrade` adds a row without a fault. With `--fault`, the upgrade happens during each of those faults instead.
 
   #### Manifests
@@ -914,6 +935,7 @@ sage-test verdict: |
   | `message` | why it did not pass |
   | `place` | its file and line |
   | `not_checked` | the checks that its steps could not make |
+  | `rows_not_run` | the rows of its table that were not run, each with the reason |
   | `rows` | the results of its job's or service's rows; empty in results of releases that did not record them |
 
   #### Rows in JSON
@@ -943,11 +965,11 @@ sage-test compare: |
   | key | default | meaning |
   |---|---|---|
   | `about` | required | a description |
-  | `commands` | required | `start` and `stop`; optionally `restart` (by default both in turn), `add`, `remove`, `start head`, `stop head`, `start workers`, `stop workers`, `restart workers`. Tests that need a missing command are skipped. `prepare` runs once before them, and its failure is `infra` |
+  | `commands` | required | `start` and `stop`; optionally `restart` (by default both in turn), `add`, `remove`, `start head`, `stop head`, `start workers`, `stop workers`, `restart workers`. Tests that need a missing command need the tag `may-skip:managers`. `prepare` runs once before them, and its failure is `infra` |
   | `files` | none | files that the commands read |
   | `timeout` | 150 | seconds allowed for a command |
   | `settle_timeout` | 10 | seconds allowed afterwards for the nodes to reach the expected state |
-  | `ignores` | none | configuration keys that the manager does not support: they are not checked, and tests that change them are skipped |
+  | `ignores` | none | configuration keys that the manager does not support: a test that checks or changes them needs the tag `may-skip:managers` |
 
   Commands and files are Jinja templates. Values are shell-quoted in commands, and inserted verbatim in files.
   `{{ head.num_cpus | option("--num-cpus") }}` expands to the option and its quoted value, or to nothing if the value is unset.
@@ -962,7 +984,8 @@ sage-test compare: |
 
   `robot/failure.robot` also works without a supervisor: all nodes must run again in time after each fault, and repaired nodes must run a task.
 
-  A step that cannot check your manager does not fail its test. The summary and the report list it as "not checked":
+  A step that cannot check your manager makes its test inconclusive. With the tag `may-skip:managers` or `may-skip:supervisor`, the summary
+  and the report list it as "not checked" instead:
 
   | not checked | when |
   |---|---|
@@ -995,7 +1018,7 @@ sage-test compare: |
   | `workers.simulate_failure(worker)`, `close()` | nothing |
 
   The types are in `sage_cluster.model` and the errors in `sage_cluster.errors`. Three attributes are optional, and tests that need a missing
-  one are skipped: `supervision` (`is_running()`, `states()`), `operations` (`journal.last(count)`) and `deployment` (`deploy`, `rollback`).
+  one need the tag `may-skip:managers`: `supervision` (`is_running()`, `states()`), `operations` (`journal.last(count)`) and `deployment` (`deploy`, `rollback`).
 
   `robot/connection.robot`, `robot/command-line.robot` and part of `robot/recovery.robot` always test `sage_cluster` itself.
 

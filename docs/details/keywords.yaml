@@ -5,8 +5,8 @@ Bring The Lab Up: |
   finished jobs and detached actors. Shared suites need a common parent that brings the lab up, as in `robot/__init__.robot`.
 
 Fault Should Be Repaired: |
-  On a lab with a slowdown of 3 or more, only a table's first row runs a task on the repaired node. A target such as `two workers` skips the
-  test on a lab with too few.
+  On a lab with a slowdown of 3 or more, only a table's first row runs a task on the repaired node. A target such as `two workers` makes the
+  test inconclusive on a lab with too few, unless it has the tag `may-skip:workers`.
 
 Start Workload: |
   At the end, a workload continues until 2 s have passed without a late answer, for at most 60 s, so that a last stall is measured in full.
@@ -63,8 +63,9 @@ Job Should Survive: |
   | data rows have moved between result files, other than numbered parts | is inconclusive |
   | a Tune trial or a Data block is lost | fails, whatever the exit status |
   | a failed task or actor call was not repeated | fails, unless the files of `results=` are equal. With only `same output` it is inconclusive, because the output may not depend on the lost work |
+  | a call failed, and as many finished as without faults, or more | passes as repeated, if a second run without faults has the same count as the first. Otherwise it is inconclusive, unless `results=` is named |
   | a function that also raises exceptions without faults raises more | is inconclusive |
-  | calls were cancelled, left unfinished or never reported to Ray, or `$SHARED_DIR` has fewer files | is inconclusive, unless `results=` is named |
+  | calls were cancelled, left unfinished or never reported to Ray, or `$SHARED_DIR` has fewer files | is inconclusive, unless `results=` is named. Under `dashboard killed` and `no fault`, any named result decides on the calls that an actor left |
   | the text of `expect=` has moved: `total 276` has another number, and only a warning or an earlier count has the expected one | is inconclusive |
   | an actor restarted, which loses its state, and the output differs | is inconclusive, unless a result is named |
 
@@ -72,6 +73,10 @@ Job Should Survive: |
   counts in a single file, but not in the files of a pattern (`out/*.csv`).
 
   Ray remembers the last 100,000 tasks, but not their arguments. Only a result shows that the right call was repeated.
+
+  A caller reports its calls to Ray at intervals, and a killed actor drops its last report. A job therefore runs with
+  `RAY_task_events_report_interval_ms=100`, and its driver waits 0.3 s before `ray.kill` and before it disconnects. An actor that is killed by
+  another actor or a task can still lose its last 0.1 s.
 
   A row can add [promises](#promises); `finish within 60 s` replaces the default wait. `same output` compares the driver's standard
   output, without the lines that Ray forwards from tasks and actors.
@@ -134,7 +139,7 @@ Job Should Survive: |
   |---|---|---|
   | `evicted` | Ray drains the node as for a preemption. The power is cut after `notice=` seconds, 10 by default, or as soon as Ray has left the node. `LASTING` counts from then | the application handles a spot machine's notice |
   | `lost for good` | the worker loses power, and stays off until the job has ended or the service has answered again | the remaining nodes suffice |
-  | `head lost` | the head loses power under a service. Requests go to a worker's proxy | the service answers without its head, and afterwards |
+  | `head lost` | the head loses power under a service. Requests go to the workers' proxies | the service answers without its head, and afterwards |
 
   `evicted` assumes that your platform has Ray drain the node, and its result says so. Kubernetes only sends SIGTERM, on which older Ray releases
   do not drain. Without a drain, go by `raylet terminated` and `power cut`.
@@ -174,7 +179,7 @@ Submit Job: |
   #### A shared directory
 
   Container labs provide `$SHARED_DIR`. On other machines, mount a file system at the same path on all nodes and set
-  `SAGE_LAB_SHARED_DIRECTORY`; otherwise tests that use it are skipped.
+  `SAGE_LAB_SHARED_DIRECTORY`; otherwise tests that use it are inconclusive, or skipped with the tag `may-skip:shared-directory`.
 
   On container labs, the faults `shared directory full` and `shared directory gone` hit it on all nodes; use the target `the head`. The row is
   inconclusive if the application leaves no file there.
@@ -251,8 +256,8 @@ Service Should Survive: |
   deployment needs only its `min_replicas`.
 
   The service then has 60 s, or a longer promised stall, to answer its traffic again for 3 s. After the traffic, each kind of request is sent
-  12 more times, and once for each row of `data=`, for at most 10 s. More than a tenth of failures breaks `answer again`. After a fault, this is
-  repeated through the proxy of each other node with a replica, because a proxy prefers the replicas of its own node.
+  12 more times, and once for each row of `data=`, for at most 10 s. More than a tenth of failures breaks `answer again`. Like the traffic,
+  these requests go to [all proxies in turn](applications.md#the-load-balancer).
 
   The service is first measured at its rate without faults, for up to a minute if it autoscales. A wrong answer or a bad write there fails the
   test. Rows are inconclusive if its requests fail or queue up, or if it already breaks another [promise](#promises). Every row

@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from packaging.version import Version
-from robot.api import SkipExecution, logger
+from robot.api import logger
 from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
 from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, DeploymentManager, OperationResult, SageError
@@ -19,10 +19,13 @@ from sage_lab import Lab
 from sage_lab.faults import Fault
 from SageLibrary.cleanups import CleanupStack
 from SageLibrary.dependencies.server import DependencyServer
+from SageLibrary.gaps import MANAGERS_GAP, SUPERVISOR_GAP, GapError
 from SageLibrary.lab_choice import make_lab_environment
 from SageLibrary.lab_recovery import ConfigBackup
 from SageLibrary.managers.by_command import CommandBasedManager
 from SageLibrary.managers.choice import create_cluster_manager, get_selected_manager
+from SageLibrary.membership import ClusterMachines, ClusterMembership
+from SageLibrary.not_checked import Omissions
 from SageLibrary.observers.host_stall import StallMonitor
 from SageLibrary.observers.log_search import LogOffsets
 from SageLibrary.observers.process_table import RayStateByNode, snapshot_nodes
@@ -48,6 +51,11 @@ class Context:
         self.timeline = Timeline()
         self.rows = RowRecorder(self.timeline)
         self.last_result: OperationResult | None = None
+        self.unread_failures: list[OperationResult] = []
+        """The failed operations of the running keyword. `AccountListener` takes them when the keyword ends."""
+        self.background_failures: list[Callable[[], OperationResult | None]] = []
+        """A callback per background operation, which returns its result if it has failed and no step has read that."""
+        self.omissions = Omissions()
         self.last_status: ClusterStatus | None = None
         self.failures: list[str] = []
         """The messages of the tests that failed in this run."""
@@ -80,6 +88,7 @@ class Context:
         self.requested_packages: dict[tuple[str, ...], list[str]] = {}
         """Maps the deployed requirements to the requirements that applications asked for."""
         self._cluster: ClusterManager | None = None
+        self._membership: ClusterMembership | None = None
         self._stall_monitor: StallMonitor | None = None
         self._ray_node_monitor: RayNodeMonitor | None = None
         self._saved_config = self._initial_config = b""
@@ -102,6 +111,13 @@ class Context:
         if self._cluster is None:
             raise AssertionError("there is no cluster yet; the suite needs 'Suite Setup    Bring The Lab Up'")
         return self._cluster
+
+    @property
+    def machines(self) -> ClusterMachines:
+        """Return the machines that targets choose from. Raises AssertionError if no suite has brought a lab up."""
+        if self._membership is None:
+            raise AssertionError("there is no cluster yet; the suite needs 'Suite Setup    Bring The Lab Up'")
+        return self._membership.assign_roles(self.lab.nodes)
 
     @property
     def deployment(self) -> DeploymentManager:
@@ -132,7 +148,7 @@ class Context:
     def skip_unless_supervised(self) -> None:
         """Skip the test if the cluster has no supervisor, or if the configuration disables it."""
         if not self.is_supervised:
-            raise SkipExecution("there is no supervisor to report it")
+            raise GapError("there is no supervisor to report it", SUPERVISOR_GAP)
 
     @property
     def uses_external_commands(self) -> bool:
@@ -175,9 +191,10 @@ class Context:
             randomize_config(self._cluster.config, config_seed or self.warm.record.seed, is_warm=True)
         else:
             randomize_config(self._cluster.config, config_seed)
-        if max_workers is not None:
-            for host, port in self._cluster.config.get_workers_ssh_hosts()[max_workers:]:
-                self._cluster.config.remove_worker_ssh_host(host, port)
+        surplus_workers = [] if max_workers is None else self._cluster.config.get_workers_ssh_hosts()[max_workers:]
+        for host, port in surplus_workers:
+            self._cluster.config.remove_worker_ssh_host(host, port)
+        self._membership = ClusterMembership(self._cluster.config, [host for host, _ in surplus_workers])
         if ray_env_assignment == TOKEN_MODE_ASSIGNMENT and not self.uses_external_commands:
             # The managers set this variable themselves. The file is not among the results, which are uploaded.
             self._cluster.config.set("cluster.auth_token_path", str(lab.directory / TOKEN_FILE_NAME))
@@ -306,12 +323,12 @@ class Context:
                 monitor.stop()
         if self._lab:
             self._lab.disconnect()
-        self._lab = self._cluster = self._ray_node_monitor = self._stall_monitor = self.warm = None
+        self._lab = self._cluster = self._membership = self._ray_node_monitor = self._stall_monitor = self.warm = None
         set_slowdown(1.0)
 
     def _skip_unless_manager_has(self, attribute_name: str) -> None:
         if not hasattr(self.cluster, attribute_name):
-            raise SkipExecution(f"the managers {get_selected_manager()} have no '{attribute_name}'")
+            raise GapError(f"the managers {get_selected_manager()} have no '{attribute_name}'", MANAGERS_GAP)
 
     @staticmethod
     def get_results_directory() -> Path:

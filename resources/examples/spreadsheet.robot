@@ -12,7 +12,7 @@ Test Teardown     Heal Every Fault
 Test Timeout      3 minutes
 Test Template     Row Should Be Repaired
 
-Test Tags         destructive
+Test Tags         destructive    may-skip:power    may-skip:dashboard
 
 
 *** Test Cases ***

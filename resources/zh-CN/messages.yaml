@@ -2,6 +2,10 @@
 # What a failed test says, in Chinese: English on the left. Values stand in braces; states, faults and sentences in them follow.
 # The first that fits counts; what fits none stays English.
 
+"not checked: {reason}": "未检查：{reason}"
+"{reason}; to accept the gap, give the test the tag '{tag}'": "{reason}。要允许跳过，请给用例加上标签“{tag}”"
+"{reason}; to run it, {fix}": "{reason}。要运行它：{fix}"
+"'{operation}' failed ({place}), and no step read that result; add 'The Operation Should Succeed' or 'The Operation Should Fail':\n{message}": "“{operation}”失败（{place}），且没有步骤读取该结果；请加上“操作应成功”或“操作应失败”：\n{message}"
 "{what} was '{seen}', should be '{wanted}' within {seconds} s; seen: {way}": "{what}为“{seen}”，应在 {seconds} 秒内变为“{wanted}”。经过：{way}"
 "{what} was '{seen}' after {after} s, should be '{wanted}' for {seconds} s": "{after} 秒后{what}为“{seen}”，应在 {seconds} 秒内一直为“{wanted}”"
 "no task ran on {nodes} within {seconds} s after the repair; see the raylet logs there. The driver's output:\n{output}": "修复后 {seconds} 秒内没有任务在 {nodes} 上运行；请查看那里的 raylet 日志。驱动程序的输出：\n{output}"

@@ -10,7 +10,7 @@ Language: zh-CN
 用例集终程    离开实验环境并留下时间线
 用例超时     3 minutes
 
-用例标签     lifecycle    service    slow    zh-cn
+用例标签     lifecycle    service    slow    zh-cn    may-skip:managers
 
 
 *** 用例 ***
@@ -43,6 +43,7 @@ Language: zh-CN
     那么 任务应在节点上运行    @{所有节点}
 
 仪表盘有响应
+    [标签]    may-skip:dashboard
     假定 集群在运行
     那么 仪表盘应有响应
 
@@ -56,7 +57,7 @@ Language: zh-CN
     [终程]    还原配置
 
 一个不可达的工作节点不拖累其他节点
-    [标签]    destructive
+    [标签]    destructive    may-skip:unplug
     假定 集群在运行
     并且 工作节点全部停止且其中一个被拔掉网线    worker-2
     当 启动集群

@@ -55,7 +55,8 @@ New Worker Needs The Cluster's Image By Id
     Then The Operation Should Succeed
     And Ray Should Run In The Image    ${IMAGE}    new-worker
     When Scale The Cluster    remove    new-worker
-    Then Nodes Should Have No Container    new-worker
+    Then The Operation Should Succeed
+    And Nodes Should Have No Container    new-worker
 
 Rebuilt Image Is Used From The Next Restart
     Given The Supervised Cluster Is Running

@@ -23,7 +23,12 @@ import SageLibrary
 
 Function = Callable[..., typing.Any]
 FOR_TESTERS = ("SageLibrary.keywords", "SageLibrary.chinese")  # their documentation says nothing of Python
-NOT_ERRORS = ("SkipExecution", "SystemExit", "KeyboardInterrupt")  # they end a test or a command, as they should
+NOT_ERRORS = (
+    "GapError",
+    "WrittenSkip",
+    "SystemExit",
+    "KeyboardInterrupt",
+)  # they end a test or a command, as they should
 
 
 def modules() -> Iterator[ModuleType]:

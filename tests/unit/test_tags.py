@@ -7,8 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from sage_lab import Capability
+from sage_lab.faults import FaultKind
+from sage_lab.model import SPARE
 from sage_test.running.durations import read_bundled_durations
 from sage_test.running.plan import PlannedTest, plan_tests
+from SageLibrary.gaps import FIX_BY_GAP, MAY_SKIP_TAG, make_gap_tag
 
 ROOT = Path(__file__).parents[2]
 LAYERS = {"config", "connection", "service", "orchestration"}
@@ -42,9 +46,16 @@ def test_every_tag_stands_in_the_table_of_the_document(planned: list[PlannedTest
     page = (ROOT / "docs" / "running-tests.md").read_text(encoding="utf-8")
     first_cells = re.findall(r"^\| ([^|]*) \|", page, re.MULTILINE)
     rows = {tag for cell in first_cells for tag in re.findall(r"`([\w-]+)`", cell)}
-    used = {tag for test in planned for tag in test.tags}
+    used = {tag.partition(":")[0] for test in planned for tag in test.tags}
     assert not used - rows
     assert not (LAYERS | COSTS | {"smoke", "destructive"}) - rows
+
+
+def test_a_declared_gap_has_a_name_that_a_gap_can_have(planned: list[PlannedTest]) -> None:
+    others = {"workers", SPARE, "shared directory", "slow lab", "python", "image", "other faults"}
+    names = {*(kind.value for kind in FaultKind), *Capability, *FIX_BY_GAP, *others}
+    declared = {tag for test in planned for tag in test.tags if tag.startswith(MAY_SKIP_TAG)}
+    assert not declared - set(map(make_gap_tag, names))
 
 
 def test_every_test_can_run(planned: list[PlannedTest]) -> None:

@@ -13,7 +13,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from robot.api import SkipExecution, logger
+from robot.api import logger
 
 import SageLibrary.application
 from sage_cluster.deployment.archive import Archive
@@ -37,6 +37,7 @@ from SageLibrary.application.spec.secrets import Secrets, names_secret
 from SageLibrary.application.spec.sources import SHARED_DIR_ENV_VAR, ApplicationSources
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.context import Context
+from SageLibrary.gaps import GapError
 from SageLibrary.observers.log_search import LogOffsets
 from SageLibrary.redaction import REDACTION_MARKER
 from SageLibrary.steps.dependencies import get_dependency_environ, restore_dependencies
@@ -114,7 +115,7 @@ class StagedApplication:
         """Install the application on the nodes.
 
         Raises ApplicationError if its requirements cannot be installed. Raises InconclusiveError if its files
-        cannot be uploaded, and SkipExecution if it needs a shared directory and the nodes have none. Raises
+        cannot be uploaded, and GapError if it needs a shared directory and the nodes have none. Raises
         ValueError if a secret is unset.
         """
         self._context = context
@@ -132,9 +133,10 @@ class StagedApplication:
         context.cleanups.add(self._remove_from_nodes)
         self.has_shared_directory = self._try_make_shared_directory()
         if needs_shared_directory and not self.has_shared_directory:
-            raise SkipExecution(
+            raise GapError(
                 f"the nodes of this lab share no directory for ${SHARED_DIR_ENV_VAR}; "
-                f"mount one at the same path on all of them, and set {LAB_SHARED_DIR_ENV_VAR} to that path"
+                f"mount one at the same path on all of them, and set {LAB_SHARED_DIR_ENV_VAR} to that path",
+                "shared directory",
             )
         shared_dir_environ = {SHARED_DIR_ENV_VAR: self._shared_directory} if self.has_shared_directory else {}
         self._dependency_environ = get_dependency_environ(context)

@@ -8,11 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NoReturn
 
-from robot.api import SkipExecution
-
 from sage_lab import Lab
 from sage_lab.model import SPARE
 from SageLibrary.arguments.target import Target
+from SageLibrary.gaps import GapError
 
 
 def need_spare(lab: Lab, given: Iterable[object]) -> None:
@@ -41,4 +40,9 @@ def need_nodes(lab: Lab, expected: Iterable[str], given: Iterable[object]) -> No
 
 def skip_without(lab: Lab, nodes: Sequence[str]) -> NoReturn:
     """Skip the test because the lab lacks these nodes. The skip message explains how to add them."""
-    raise SkipExecution(f"this lab has no {', '.join(nodes)}; to add: {lab.how_to_add(nodes)}")
+    raise GapError(describe_missing_nodes(lab, nodes), SPARE if list(nodes) == [SPARE] else "workers")
+
+
+def describe_missing_nodes(lab: Lab, nodes: Sequence[str]) -> str:
+    """Return a message that names these nodes, and the command that adds them to the lab."""
+    return f"this lab has no {', '.join(nodes)}; to add: {lab.how_to_add(nodes)}"

@@ -37,8 +37,8 @@ class BackgroundKeywords(Component):
     def start_background_operation(self, *words: str) -> None:
         """Starts ``sage-cluster`` with these arguments in the background, one argument per cell.
 
-        A failed operation does not fail this keyword. Check its result with `Background Operation Should End` and
-        `The Operation Should Succeed`.
+        Check its result with `Background Operation Should End` and `The Operation Should Succeed`. A failure that no
+        step reads fails the test.
 
         | Start Background Operation | scale | add | new-worker |
         """
@@ -70,12 +70,13 @@ class BackgroundKeywords(Component):
         )
         if text not in last_output:
             raise AssertionError(f"the output of '{operation.command}' was '{last_output}', should be '{text}'")
+        operation.expected_texts.append(text)
 
     @keyword(tags=[CHECK_TAG])
     def background_operation_should_end(self, within: timedelta = DEFAULT_WAIT_TIMEOUT) -> OperationResult:
         """Waits for the latest background operation to end. Fails if it still runs after ``within``.
 
-        Check its result with `The Operation Should Succeed`.
+        Check its result with `The Operation Should Succeed`. A further call waits for the operation before it.
 
         | Background Operation Should End | within=40 s |
         """
@@ -94,6 +95,7 @@ class BackgroundKeywords(Component):
         exit_status = operation.process.poll()
         if exit_status is not None:
             raise InconclusiveError(f"'{operation.command}' had ended with status {exit_status} before it was killed")
+        operation.is_ended_by_test = True
         operation.process.kill()
         operation.process.wait()
         self._simulate_crash_leftovers(operation.process.pid)
@@ -111,6 +113,7 @@ class BackgroundKeywords(Component):
         operation = self._operations.get_last_operation()
         if operation.process.poll() is not None:
             return
+        operation.is_ended_by_test = True
         operation.process.send_signal(signal.SIGINT)
         exit_status = operation.wait(DEFAULT_WAIT_TIMEOUT)
         if exit_status != SIGINT_EXIT_STATUS:

@@ -23,7 +23,8 @@ class ClusterKeywords(Component):
     """Cluster operations.
 
     These keywords pass even if the operation fails on a node. Check the result with `The Operation Should Succeed` or
-    `The Operation Should Fail`. They do fail if the cluster is busy, which means that another operation is running.
+    `The Operation Should Fail`, or assign it to a variable: a failure that no step reads fails the test at its end. The
+    keywords do fail if the cluster is busy, which means that another operation is running.
     """
 
     @keyword(tags=[OPERATION_TAG])

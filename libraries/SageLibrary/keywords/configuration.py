@@ -18,7 +18,7 @@ from typing import Any
 
 import yaml
 from click.testing import CliRunner
-from robot.api import SkipExecution, logger
+from robot.api import logger
 from robot.api.deco import keyword
 from robot.api.types import Secret
 
@@ -35,6 +35,7 @@ from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.state.paths import StatePaths
 from sage_lab.machine.user_namespace import is_real_root
 from SageLibrary.arguments.node_name import Host
+from SageLibrary.gaps import MANAGERS_GAP, GapError
 from SageLibrary.keywords.component import Component
 from SageLibrary.managers.choice import create_cluster_manager, create_config_manager, get_selected_manager
 from SageLibrary.patience import SCALED_CONFIG_KEYS
@@ -75,7 +76,7 @@ class ConfigurationKeywords(Component):
         | Configure | head.dashboard | false |
         """
         if self.context.is_config_key_ignored(key):
-            raise SkipExecution(f"the managers {get_selected_manager()} have no equivalent of {key}")
+            raise GapError(f"the managers {get_selected_manager()} have no equivalent of {key}", MANAGERS_GAP)
         if not is_known_key(key):
             raise make_unknown_key_error(key)
         if isinstance(value, Secret):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from datetime import timedelta
 
-from robot.api import SkipExecution, logger
+from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cluster import NodeState
@@ -13,8 +13,8 @@ from sage_results.recording.recording import Observation
 from sage_results.recording.verdict import DeadlineError
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.blame import make_operation_error
+from SageLibrary.gaps import DASHBOARD_GAP, MANAGERS_GAP, GapError
 from SageLibrary.keywords.component import Component
-from SageLibrary.not_checked import record_not_checked
 from SageLibrary.steps.health import await_all_nodes_in_state, await_node_state, query_node_state, query_status
 from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import (
@@ -98,7 +98,9 @@ class ExpectationKeywords(Component):
         | Workers Should Have Started In Parallel |
         """
         if self.context.uses_external_commands:
-            record_not_checked("parallel starts, because these managers do not report when each node starts")
+            self.context.omissions.record_missed_check(
+                GapError("parallel starts, because these managers do not report when each node starts", MANAGERS_GAP)
+            )
             return
         workers = {node.name for node in self.last_result().nodes} - {"head"}
         observations = self._get_last_operation_observations()
@@ -119,7 +121,9 @@ class ExpectationKeywords(Component):
         | Number Of Parallel Starts Should Be | 2 |
         """
         if self.context.uses_external_commands:
-            record_not_checked("parallel starts, because these managers do not report when each node starts")
+            self.context.omissions.record_missed_check(
+                GapError("parallel starts, because these managers do not report when each node starts", MANAGERS_GAP)
+            )
             return
         starting_nodes: set[str] = set()
         peak_parallel_starts = 0
@@ -144,7 +148,9 @@ class ExpectationKeywords(Component):
         """
         result = self.last_result()
         if self.context.uses_external_commands:
-            record_not_checked("killed processes, because these managers do not report them")
+            self.context.omissions.record_missed_check(
+                GapError("killed processes, because these managers do not report them", MANAGERS_GAP)
+            )
             return
         for node in result.nodes:
             killed_process_count = len(node.details.get("forced", []))
@@ -212,7 +218,9 @@ class ExpectationKeywords(Component):
         | ${url}= | The Dashboard Should Answer |
         """
         if self.context.cluster.config.get("head.dashboard") is False:
-            raise SkipExecution("head.dashboard is false, as on emulated machines, where it would take too much CPU")
+            raise GapError(
+                "head.dashboard is false, as on emulated machines, where it would take too much CPU", DASHBOARD_GAP
+            )
         dashboard_info = self.context.cluster.head.dashboard()
         session = self.get_ray_session()
         if dashboard_info["session"] != session:

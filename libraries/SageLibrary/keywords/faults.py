@@ -20,6 +20,7 @@ from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
+from SageLibrary.gaps import SUPERVISOR_GAP, GapError
 from SageLibrary.keywords.component import Component
 from SageLibrary.not_checked import record_not_checked
 from SageLibrary.steps.causes import assert_causes_fit_fault
@@ -77,7 +78,8 @@ class _Repair:
 class FaultKeywords(Component):
     """Fault injection.
 
-    A test is skipped if the lab cannot inject the requested fault. It is inconclusive if the fault has no effect. The
+    A test is inconclusive if the fault has no effect, or if the lab cannot inject it. With a tag such as
+    ``may-skip:kernel-panic``, a test or row that the lab cannot run is skipped instead. The
     ``options`` argument takes the fault's own settings, such as ``percent=30``.
     """
 
@@ -102,7 +104,7 @@ class FaultKeywords(Component):
         after the fault ends. Fails if a limit is exceeded, nothing is repaired, or an incident gets a wrong cause. Each
         repaired node must have a new raylet, unless only its dashboard was repaired. It must then pass
         `Repaired Node Should Run A Task`, which does not count towards the limits. Without a supervisor, only the
-        ``repaired`` time limit and the task are checked.
+        ``repaired`` time limit and the task are checked, which needs the tag ``may-skip:supervisor``.
 
         The duration ``lasting`` is counted from the moment when the fault takes full effect, for example once the disk
         has filled up. The same applies to the other keywords that inject a fault for a given time.
@@ -133,14 +135,15 @@ class FaultKeywords(Component):
     def repaired_node_should_run_a_task(self, *nodes: NodeName) -> None:
         """Fails unless each of these nodes runs a Ray task within 30 seconds. Bypasses the cluster manager.
 
-        The task needs no free CPU. On a lab with a slowdown of 3 or more, only the first call in a test runs a task.
-        Reports "not checked" if the task fails while a fault is active, or if the cluster runs in an image that the
-        head's own Ray cannot connect to.
+        The task needs no free CPU. The test is inconclusive if the task fails while a fault is active
+        (``may-skip:other-faults``), or if the cluster runs in an image that the head's own Ray cannot connect to
+        (``may-skip:image``).
 
         | Repaired Node Should Run A Task | worker-1 |
         """
         require_at_least_one_node(nodes)
-        self._check_task(set(nodes))
+        if gap := assert_nodes_run_a_task(self.context, set(nodes)):
+            self.context.omissions.record_missed_check(gap)
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)
@@ -273,7 +276,7 @@ class FaultKeywords(Component):
 
         The fault stays active until `Heal Every Fault` is called, but for five minutes at most.
 
-        Fails if no node matches ``target``. The test is inconclusive if the fault has no effect, and skipped if the lab
+        Fails if no node matches ``target``. The test is inconclusive if the fault has no effect, or if the lab
         does not support it. ``sage-lab vocabulary fault`` lists the faults and their ``options``.
 
         | Inject Fault | lossy | worker-1 | percent=30 |
@@ -338,7 +341,8 @@ class FaultKeywords(Component):
                 logger.info("this lab is slow, so only a test's first repair is checked with a task")
                 return
             self._last_test_with_task_check = test
-        assert_nodes_run_a_task(self.context, nodes)
+        if gap := assert_nodes_run_a_task(self.context, nodes):
+            record_not_checked(str(gap))  # the row asks for a repair; the task is our addition
 
     def _inject_fault_and_await_recovery(
         self,
@@ -406,7 +410,9 @@ class FaultKeywords(Component):
         node_ids_before = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
         process_names_before = {name: self._list_process_names(name) for name in node_ids_before}
         fault = notify_observers_and_inject(self.context, kind, target, duration, options)
-        record_not_checked("detection and alarms, because there is no supervisor")
+        self.context.omissions.record_missed_check(
+            GapError("detection and alarms, because there is no supervisor", SUPERVISOR_GAP)
+        )
 
         def poll_node_states() -> dict[str, str]:
             states_by_node = {}

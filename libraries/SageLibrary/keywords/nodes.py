@@ -8,14 +8,13 @@ import time
 from datetime import timedelta
 from typing import Literal
 
-from robot.api import SkipExecution
 from robot.api.deco import keyword
 
 from sage_cluster import ConfigManager
 from sage_lab.faults import cluster_processes
 from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
+from SageLibrary.gaps import MANAGERS_GAP, GapError
 from SageLibrary.keywords.component import Component
-from SageLibrary.not_checked import record_not_checked
 from SageLibrary.steps.drivers import NO_AUTH_ENVIRON
 from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.tags import CHECK_TAG
@@ -151,7 +150,9 @@ class NodeKeywords(Component):
     def _can_check_setting(self, key: str) -> bool:
         """Return whether the managers support a setting. If they do not, record it as not checked."""
         if is_ignored := self.context.is_config_key_ignored(key):
-            record_not_checked(f"{key}, because these managers ignore it")
+            self.context.omissions.record_missed_check(
+                GapError(f"{key}, because these managers ignore it", MANAGERS_GAP)
+            )
         return not is_ignored
 
     def _list_head_listening_ports(self) -> list[str]:
@@ -199,8 +200,10 @@ class NodeKeywords(Component):
             raylet_log = f"{self.context.ray_directory(worker)}/session_latest/logs/raylet.err"
             last_lines = self.context.lab.run(worker, ["tail", "-n", "60", raylet_log]).stdout
             if self.context.lab.slowdown > 1 and AGENT_TIMEOUT_MESSAGE in last_lines:
-                raise SkipExecution(
-                    f"{worker} is too slow for a plain 'ray start': its raylet waits 15 s for its agents"
+                raise GapError(
+                    f"{worker} is too slow for a plain 'ray start': its raylet waits 15 s for its agents",
+                    "slow lab",
+                    fix="use a lab without a slowdown",
                 )
             raise AssertionError(f"'ray start' on {worker} ended with status {result.returncode}, should be 0")
         self.context.timeline.record_duration(MANUAL_START_TIMING_LABEL, round(elapsed_seconds, 3))

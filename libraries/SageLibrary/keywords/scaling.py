@@ -12,10 +12,10 @@ from robot.api.deco import keyword
 from sage_cli.waiting import Deadline
 from sage_results.recording.verdict import DeadlineError, InconclusiveError
 from SageLibrary.arguments.node_name import require_at_least_one_node
-from SageLibrary.arguments.spare import skip_without
+from SageLibrary.arguments.spare import describe_missing_nodes
 from SageLibrary.blame import make_operation_error
+from SageLibrary.gaps import MANAGERS_GAP, GapError, WrittenSkip
 from SageLibrary.keywords.component import Component
-from SageLibrary.not_checked import record_not_checked
 from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
 from SageLibrary.steps.members import configure_workers
 from SageLibrary.tags import CHECK_TAG
@@ -33,7 +33,8 @@ class ScalingKeywords(Component):
         """
         worker_count = sum(node.role == "worker" for node in self.context.lab.nodes)
         if worker_count < count:
-            skip_without(self.context.lab, [f"worker-{number}" for number in range(worker_count + 1, count + 1)])
+            missing = [f"worker-{number}" for number in range(worker_count + 1, count + 1)]
+            raise WrittenSkip(describe_missing_nodes(self.context.lab, missing))
 
     @keyword
     def stop_and_remove_all_workers_except(self, *workers: str) -> None:
@@ -68,7 +69,9 @@ class ScalingKeywords(Component):
         require_at_least_one_node(workers)
         drained_workers = [node.name for node in self.last_result().nodes if node.details.get("drained")]
         if self.context.uses_external_commands:
-            record_not_checked("the drain, because these managers do not report it")
+            self.context.omissions.record_missed_check(
+                GapError("the drain, because these managers do not report it", MANAGERS_GAP)
+            )
             return
         undrained_workers = [worker for worker in workers if worker not in drained_workers]
         if undrained_workers:

@@ -21,6 +21,7 @@ from sage_results.recording.row_result import RowResult, write_rows
 from sage_results.recording.rows import add_row_labels, format_row_label
 from sage_results.recording.verdict import DeadlineError, InconclusiveError, InfraError, Outcome, determine_test_outcome
 from SageLibrary.blame import reclassify_if_lab_failed
+from SageLibrary.listeners.account import AccountListener
 from SageLibrary.listeners.operations import OperationVerifier
 from SageLibrary.tags import CHECK_TAG, INJECTS_FAULT_TAG, OPERATION_TAG
 
@@ -43,13 +44,14 @@ ERROR_AND_PREFIX_BY_ORIGIN = {
 class VerdictListener:
     """Fails a test if it leaks resources on the nodes, or if an operation's result contradicts the nodes' state.
 
-    Register this listener before the listeners that record or count results.
+    Register this listener and its ``account`` before the listeners that record or count results.
     """
 
     ROBOT_LISTENER_API_VERSION = 3
 
     def __init__(self, context: Context) -> None:
         self._context = context
+        self.account = AccountListener(context)
         self._residue_check = context.residue
         self._operation_verifier = OperationVerifier(context)
         self._began_with_lab = False
@@ -90,7 +92,7 @@ class VerdictListener:
             self._operation_verifier.discard_snapshot()
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
-        """Fail the test if it leaked resources or an operation reported a wrong result.
+        """Fail the test if it leaked resources, an operation reported a wrong result, or `AccountListener` objects.
 
         Also tag the test if it was inconclusive or had an infrastructure error.
         """
@@ -109,6 +111,8 @@ class VerdictListener:
                 self._check_for_leaks(self._context.lab, result)
                 if problems := self._operation_verifier.pop_problems():
                     _mark_test_failed(result, AssertionError("\n".join(problems)))
+        for problem in self.account.pop_problems(result):
+            _mark_test_failed(result, problem)
         outcome = determine_test_outcome(result.status, result.message)
         if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE}:
             result.tags.add(f"verdict-{outcome.value}")
@@ -154,7 +158,7 @@ def _label_failed_rows(test: running.TestCase, result: result.TestCase) -> None:
     result.message = add_row_labels(result.message, labels_and_messages)
 
 
-def _mark_test_failed(result: result.TestCase, problem: AssertionError) -> None:
+def _mark_test_failed(result: result.TestCase, problem: Exception) -> None:
     result.message = "\n\n".join([*([result.message] if result.failed else []), _format_robot_message(problem)])
     result.status = "FAIL"
 

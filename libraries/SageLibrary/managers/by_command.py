@@ -13,6 +13,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -20,7 +21,6 @@ from typing import Literal, NoReturn
 
 from jinja2 import Environment, StrictUndefined, TemplateError
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
-from robot.api import SkipExecution
 
 from sage_cli.waiting import Deadline, wait_while
 from sage_cluster import ClusterManager, ConfigManager, NodeResult, NodeState, OperationResult
@@ -29,6 +29,7 @@ from sage_cluster.progress import ProgressCallback
 from sage_lab.errors import YamlFileError
 from sage_lab.yaml_file import read_yaml
 from sage_results.recording.verdict import InfraError
+from SageLibrary.gaps import MANAGERS_GAP, GapError
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 
 OperationName = Literal[
@@ -141,7 +142,9 @@ class CommandBasedManager:
     def restart_cluster(self, *, rolling: bool = False) -> OperationResult:
         """Run the restart command. A rolling restart is not supported, and requesting one skips the test."""
         if rolling:
-            raise SkipExecution(f"the managers {self._definition_path.stem} have no command for a rolling restart")
+            raise GapError(
+                f"the managers {self._definition_path.stem} have no command for a rolling restart", MANAGERS_GAP
+            )
         return self._run_operation("restart", [self._head_host, *self._list_worker_hosts()], NodeState.RUNNING)
 
     def scale_cluster(self, action: Literal["add", "remove"], address: str) -> OperationResult:
@@ -192,7 +195,7 @@ class CommandBasedManager:
         self._prepare_once()
         states_before = self._query_states(node_names)
         start_time = time.monotonic()
-        command_error_message = self._run_command(operation_name, node_names)
+        outcome = self._run_command(operation_name, node_names)
         states_after: dict[str, tuple[NodeState, str]] = {}
 
         def is_any_node_in_wrong_state() -> bool:
@@ -201,7 +204,7 @@ class CommandBasedManager:
 
         wait_while(
             is_any_node_in_wrong_state,
-            Deadline(0 if command_error_message else scale_seconds(self._definition.settle_timeout)),
+            Deadline(0 if outcome.error else scale_seconds(self._definition.settle_timeout)),
             interval_seconds=POLL_SECONDS,
         )
         elapsed_seconds = time.monotonic() - start_time
@@ -213,36 +216,41 @@ class CommandBasedManager:
                 elapsed=elapsed_seconds,
                 error="" if state is expected_state else f"{name} is {state}",
                 details={"already_running": state is NodeState.RUNNING and states_before[name] == (state, node_id)},
+                error_kind="consequence" if outcome.error and state is not expected_state else "",
             )
             for name, (state, node_id) in states_after.items()
         )
-        return OperationResult(operation_name, tuple(node_results), elapsed_seconds, command_error_message)
+        return replace(outcome, nodes=tuple(node_results), elapsed=elapsed_seconds)
 
     def _prepare_once(self) -> None:
         """Run the ``prepare`` command. Raises InfraError if it fails, because that is no fault of the manager."""
-        if not self._is_prepared and (error_message := self._run_command("prepare", [])):
+        if not self._is_prepared and (error_message := self._run_command("prepare", []).error):
             raise InfraError(f"{self._definition_path}: {error_message}")
         self._is_prepared = True
 
     def _skip_head_restart(self) -> NoReturn:
-        raise SkipExecution(f"the managers {self._definition_path.stem} have no command for restarting the head")
+        raise GapError(
+            f"the managers {self._definition_path.stem} have no command for restarting the head", MANAGERS_GAP
+        )
 
     def _skip_unless_defined(self, operation_name: OperationName) -> None:
         if operation_name not in self._definition.commands:
-            raise SkipExecution(f"the managers {self._definition_path.stem} have no command for '{operation_name}'")
+            raise GapError(
+                f"the managers {self._definition_path.stem} have no command for '{operation_name}'", MANAGERS_GAP
+            )
 
     def _query_states(self, node_names: Sequence[str]) -> dict[str, tuple[NodeState, str]]:
         """Return the state and Ray node ID of each named node. A node that is not configured counts as stopped."""
         states = {node.name: (node.state, node.node_id) for node in self._builtin_manager.status_cluster().nodes}
         return {name: states.get(name, (NodeState.STOPPED, "")) for name in node_names}
 
-    def _run_command(self, operation_name: OperationName, node_names: Sequence[str]) -> str:
+    def _run_command(self, operation_name: OperationName, node_names: Sequence[str]) -> OperationResult:
         """Run the shell command for an operation such as "start" or "stop".
 
-        Return an empty string on success. On failure, return an error message that ends with the last lines of output.
+        Return a result without nodes. On failure, its error ends with the last lines of output.
         """
         command = self._prepare_command(operation_name, node_names)
-        output_path = self._working_directory / "output.txt"
+        output_path, timed_out = self._working_directory / "output.txt", False
         with output_path.open("wb") as file:
             process = subprocess.Popen(
                 ["bash", "-euo", "pipefail", "-c", command],
@@ -256,20 +264,21 @@ class CommandBasedManager:
             try:
                 exit_description = f"ended with status {process.wait(scale_seconds(self._definition.timeout))}"
             except subprocess.TimeoutExpired as error:
-                exit_description = f"did not end within {error.timeout:g} s"
+                exit_description, timed_out = f"did not end within {error.timeout:g} s", True
             finally:  # also if the test is aborted first
                 if process.returncode is None:
                     os.killpg(process.pid, signal.SIGKILL)
                     process.wait()
         if process.returncode == 0:
-            return ""
+            return OperationResult(operation_name)
         lines = output_path.read_text(encoding="utf-8", errors="replace").splitlines()
-        return "\n".join(
+        message = "\n".join(
             [
                 f"the command for '{operation_name}' {exit_description}; its last output:",
                 *lines[-MAX_ERROR_OUTPUT_LINES:],
             ]
         )
+        return OperationResult(operation_name, error=message, error_kind="timeout" if timed_out else "")
 
     def _prepare_command(self, operation_name: OperationName, node_names: Sequence[str]) -> str:
         """Write the input files for an operation's shell command, and return the command.

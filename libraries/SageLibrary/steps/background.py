@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 import subprocess
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from SageLibrary.steps.operations import store_result
 from SageLibrary.waiting import scale_seconds
 
 
-@dataclass(frozen=True)
+@dataclass
 class BackgroundOperation:
     """A `sage-cluster` command that runs in a background process, as if started from another terminal.
 
@@ -31,6 +31,19 @@ class BackgroundOperation:
     process: subprocess.Popen[bytes]
     result_path: Path
     progress_path: Path
+    is_awaited: bool = False
+    is_ended_by_test: bool = False
+    expected_texts: list[str] = field(default_factory=list)
+    """The texts that steps have found in the output."""
+
+    def find_unread_failure(self) -> OperationResult | None:
+        """Return the result if the command has failed by itself, and no step has awaited it or quoted its result."""
+        if self.is_awaited or self.is_ended_by_test or not self.process.poll():
+            return None
+        answer = self.result_path.read_text(encoding="utf-8", errors="replace") or self.read_progress_output()
+        if any(text in answer for text in self.expected_texts):
+            return None
+        return OperationResult(self.command, error=f"it ended with status {self.process.returncode}: {answer.strip()}")
 
     def read_progress_output(self) -> str:
         return self.progress_path.read_text(encoding="utf-8", errors="replace")
@@ -75,6 +88,7 @@ class BackgroundOperations:
             )
         self._context.last_result = None  # later checks must not see an earlier operation's result
         self._operations.append(BackgroundOperation(shlex.join(args), process, result_path, progress_path))
+        self._context.background_failures.append(self._operations[-1].find_unread_failure)
         linked_files = {"result": f"operations/{result_path.name}", "progress": f"operations/{progress_path.name}"}
         logger.info(render_links(f"process {process.pid}", linked_files), html=True)
 
@@ -89,9 +103,11 @@ class BackgroundOperations:
         return self.get_last_operation().read_progress_output()
 
     def await_last_result(self, timeout: timedelta) -> OperationResult:
-        """Wait for the last operation, and store its result for later checks. Raises AssertionError on timeout."""
-        operation = self.get_last_operation()
+        """Wait for the last operation not yet awaited, and store its result. Raises AssertionError on timeout."""
+        waiting = [operation for operation in self._operations if not operation.is_awaited]
+        operation = waiting[-1] if waiting else self.get_last_operation()
         operation.wait(timeout)
+        operation.is_awaited = True
         logger.info(operation.read_progress_output())
         return store_result(self._context, operation.read_result())
 
@@ -99,6 +115,7 @@ class BackgroundOperations:
         """Kill all operations that are still running."""
         for operation in self._operations:
             if operation.process.poll() is None:
+                operation.is_ended_by_test = True
                 operation.process.kill()
                 operation.process.wait()
                 logger.warn(

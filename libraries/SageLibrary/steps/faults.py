@@ -7,8 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
-from robot.api import SkipExecution
-
+from sage_lab import Capability
 from sage_lab.faults import Family, Fault, FaultKind, Place, heal_all, inject, kind_of
 from sage_lab.faults.agent import call_on_node
 from sage_lab.faults.on_node.actor_faults import find_victims
@@ -24,6 +23,7 @@ from SageLibrary.arguments.faults import (
 from SageLibrary.arguments.target import Target
 from SageLibrary.blame import make_operation_error
 from SageLibrary.context import Context
+from SageLibrary.gaps import DASHBOARD_GAP, GapError, advise_provider
 from SageLibrary.steps.dependencies import get_targeted_dependencies, restore_dependencies
 from SageLibrary.waiting import scale_seconds
 
@@ -36,15 +36,22 @@ EVICTION_NOTE = "this assumes that your platform has Ray drain the node at the n
 
 
 def skip_unless_fault_supported(context: Context, kind: FaultKind) -> None:
-    """Skip the test, by raising SkipExecution, if this kind of fault cannot be injected in the current lab."""
+    """Raise GapError if this kind of fault cannot be injected in the current lab."""
     if reason := kind_of(kind).unsupported_reason(context.lab):
-        raise SkipExecution(f"this lab cannot do '{kind.value}': {reason}")
+        names, needs = [kind.value], kind_of(kind).needs
+        if needs and context.lab.unsupported_reason(needs):
+            names, fix = [*names, needs.value], advise_provider(needs)
+        elif needs is Capability.CLUSTER_LINK:
+            fix = "use a lab whose kernel can, as with SAGE_LAB_PROVIDER=vagrant"
+        else:
+            fix = "choose a lab from 'sage-lab faults matrix'"
+        raise GapError(f"this lab cannot do '{kind.value}': {reason}", *names, fix=fix)
     if kind is FaultKind.DASHBOARD_KILLED and context.cluster.config.get("head.dashboard") is False:
-        raise SkipExecution(f"this cluster cannot have '{kind.value}': head.dashboard is false")
+        raise GapError(f"this cluster cannot have '{kind.value}': head.dashboard is false", kind.value, DASHBOARD_GAP)
 
 
 def skip_if_any_fault_unsupported(context: Context, faults: Faults) -> None:
-    """Raise SkipExecution unless the lab supports all these faults."""
+    """Raise GapError unless the lab supports all these faults."""
     for name in faults.names:
         if name not in PSEUDO_FAULT_NAMES:
             skip_unless_fault_supported(context, FaultKind(name))
@@ -55,11 +62,11 @@ def notify_observers_and_inject(
 ) -> Fault:
     """Tell the registered observers which nodes are about to get a fault, and then inject the fault.
 
-    Raises SkipExecution if the lab does not support the fault.
+    Raises GapError if the lab does not support the fault.
     """
     skip_unless_fault_supported(context, kind)
     options = Faults(kind.value).add_actor_option(target, options or {})
-    nodes = target.nodes(context.lab.nodes)
+    nodes = target.nodes(context.machines)
     context.notify_fault_observers(nodes)
     options = {**_get_dependency_fault_options(context, kind, target), **options}
     fault = inject_on_nodes(context, kind, nodes, duration, options)
@@ -67,6 +74,10 @@ def notify_observers_and_inject(
         context.ssh_faults.append(fault)
         context.log_out_if_ssh_is_faulty()
     return fault
+
+
+def _list_worker_names(context: Context) -> set[str]:
+    return {machine.name for machine in context.machines if machine.role == "worker"}
 
 
 def has_actor_to_hit(context: Context, faults: Faults, node: str, actor: str) -> bool:
@@ -99,7 +110,7 @@ def inject_and_heal(
     ``faults`` may also include a rolling restart, which ignores ``duration`` and runs to completion. A node that is
     lost for good stays off until `restore_lost_nodes`.
 
-    Raises SkipExecution if a fault is not supported, ValueError if it cannot hit its target, and AssertionError if a
+    Raises GapError if a fault is not supported, ValueError if it cannot hit its target, and AssertionError if a
     rolling restart fails.
     """
     if faults == NO_FAULT:
@@ -112,11 +123,11 @@ def inject_and_heal(
     if FaultKind.EVICTED in faults.names and context.rows.draft.fault and EVICTION_NOTE not in context.rows.draft.notes:
         context.rows.add_notes(EVICTION_NOTE)
     planned_injections = [
-        (name, fault_target.nodes(context.lab.nodes), fault_target)
+        (name, fault_target.nodes(context.machines), fault_target)
         for name, fault_target in faults.pair_with_targets(target)
     ]
     for name, nodes, _ in planned_injections:
-        if get_traits(name).place is Place.WORKER and any(context.lab.node(node).role != "worker" for node in nodes):
+        if get_traits(name).place is Place.WORKER and not set(nodes) <= _list_worker_names(context):
             raise ValueError(f"only a worker can be '{name}'; target one, or use 'power cut'")
         context.notify_fault_observers(nodes)
     injected_faults: list[Fault] = []

@@ -15,6 +15,8 @@ from SageLibrary.steps.warm_cluster import take_over_warm_cluster
 def store_result(context: Context, result: OperationResult) -> OperationResult:
     """Log the result of an operation, and store it for later checks."""
     context.last_result = result
+    if not result.success:
+        context.unread_failures.append(result)
     logger.info(json.dumps(result.to_dict(), indent=2, default=str))
     return result
 
@@ -26,6 +28,7 @@ def ensure_cluster_running(context: Context) -> None:
         return
     result = store_result(context, context.cluster.start_cluster())
     if not result.success:
+        context.unread_failures.remove(result)
         raise make_operation_error(
             f"the test needs a running cluster, but '{result.operation}' failed:\n{result.message}", result
         )

@@ -15,7 +15,7 @@ from sage_lab import LabError
 from sage_lab.faults import active
 from sage_results.recording.verdict import DeadlineError
 from SageLibrary.context import Context
-from SageLibrary.not_checked import record_not_checked
+from SageLibrary.gaps import GapError
 from SageLibrary.waiting import format_for_message, scale_seconds
 
 TASK_TIMEOUT_SECONDS = 30.0
@@ -25,21 +25,25 @@ TIMED_OUT_STATUSES = (124, 137, -9)
 MAX_OUTPUT_LENGTH = 1000
 
 
-def assert_nodes_run_a_task(context: Context, nodes: Collection[str]) -> None:
+def assert_nodes_run_a_task(context: Context, nodes: Collection[str]) -> GapError | None:
     """Run a task on each of these nodes. Raises AssertionError unless all tasks finish in time.
 
-    While a fault is active, a failure says nothing about the nodes, and is recorded as not checked.
+    Return the reason if the check could not be made. While a fault is active, a failure says nothing about the nodes.
     """
     try:
-        _run_tasks(context, nodes)
+        return _run_tasks(context, nodes)
     except (AssertionError, LabError) as error:
         if not (faults := sorted({fault.kind.value for fault in active(context.lab)})):
             raise
         logger.info(str(error))
-        record_not_checked(f"a task after the repair, because other faults are active: {format_for_message(faults)}")
+        return GapError(
+            f"a task after the repair, because other faults are active: {format_for_message(faults)}",
+            "other faults",
+            fix="heal them first",
+        )
 
 
-def _run_tasks(context: Context, nodes: Collection[str]) -> None:
+def _run_tasks(context: Context, nodes: Collection[str]) -> GapError | None:
     running = {name: state for name, state in context.snapshot_ray_processes().items() if state and state.raylets}
     head = next((name for name, state in running.items() if state.gcs_server_count), "the head")
     if stopped := sorted({head, *nodes} - set(running)):
@@ -61,13 +65,18 @@ def _run_tasks(context: Context, nodes: Collection[str]) -> None:
     lines, output = result.stdout.splitlines(), (result.stderr + result.stdout)[-MAX_OUTPUT_LENGTH:].strip()
     logger.info(f"a task on {format_for_message(ids)}:\n{output}")
     if is_in_image and "connected" not in lines:
-        record_not_checked("a task after the repair, because the head's own Ray cannot connect to the image's")
-    elif failed := [name for name, node_id in ids.items() if f"ran on {node_id}" not in lines]:
+        return GapError(
+            "a task after the repair, because the head's own Ray cannot connect to the image's",
+            "image",
+            fix="give the head and the image the same Ray and Python",
+        )
+    if failed := [name for name, node_id in ids.items() if f"ran on {node_id}" not in lines]:
         is_timeout = result.returncode in (0, *TIMED_OUT_STATUSES) and "failed:" not in result.stdout
         raise (DeadlineError if is_timeout else AssertionError)(
             f"no task ran on {format_for_message(failed)} within {seconds} s after the repair; "
             f"see the raylet logs there. The driver's output:\n{output}"
         )
+    return None
 
 
 def _inspect_raylet(context: Context, node: str, node_id: str) -> tuple[str, str, str]:

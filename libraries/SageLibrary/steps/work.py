@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
-from robot.api import SkipExecution, logger
+from robot.api import logger
 
 from sage_cli.waiting import Deadline, poll, wait_while
 from sage_cluster import NodeState
@@ -25,6 +25,7 @@ from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.blame import reclassify_if_lab_failed, reclassify_starved_workload
 from SageLibrary.context import Context
+from SageLibrary.gaps import GapError
 from SageLibrary.not_checked import record_not_checked
 from SageLibrary.ray_processes import has_run_task_or_actor
 from SageLibrary.steps.dependencies import (
@@ -199,7 +200,7 @@ class WorkloadRunner:
         """
         row = row.aim_at_actor()
         with self._trigger_waiter.wait_for_trigger(row.concurrent_operation, row.trigger) as elapsed_seconds:
-            target = row.target.resolved(self._context.lab.nodes)
+            target = row.target.resolved(self._context.machines)
             trigger = (
                 Moment.from_delay(elapsed_seconds)
                 if row.concurrent_operation or row.trigger != Moment()
@@ -245,7 +246,11 @@ class WorkloadRunner:
         lines = requirements_path.read_text(encoding="utf-8").splitlines()
         wheels = download_wheels(directory, "--no-deps", *(line for line in lines if line and not line.startswith("#")))
         if not wheels:
-            raise SkipExecution(f"{requirements_path.name} names no package for this Python")
+            raise GapError(
+                f"{requirements_path.name} names no package for this Python",
+                "python",
+                fix="use a Python that the file names",
+            )
         return wheels
 
     def stop_and_check_promises(self, promises: Sequence[Promise]) -> None:

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from robot.api import SkipExecution
-
 from SageLibrary.blame import make_operation_error
 from SageLibrary.context import Context
+from SageLibrary.gaps import MANAGERS_GAP, GapError
 from SageLibrary.steps.faults import CLUSTER_LOCK_TIMEOUT_SECONDS
 from SageLibrary.waiting import scale_seconds
 
@@ -19,7 +18,7 @@ def override_worker_settings(context: Context, worker: str, settings: Mapping[st
     Raises AssertionError if the node is not a worker of the cluster or fails to start.
     """
     if context.uses_external_commands:
-        raise SkipExecution("these managers cannot give one worker settings of its own")
+        raise GapError("these managers cannot give one worker settings of its own", MANAGERS_GAP)
     config = context.cluster.config
     hosts = [host for host, _ in config.get_workers_ssh_hosts()]
     if worker not in hosts:

@@ -16,6 +16,7 @@ from sage_test.trial.rows import (
     FaultTestRow,
     add_service_notice,
     add_timing,
+    list_optional_faults,
     make_fault_rows,
 )
 from sage_test.trial.search import RandomFaultSearch
@@ -160,13 +161,25 @@ class Trial:
     def rows_by_test_name(self) -> dict[str, FaultTestRow]:
         return {re.sub(r"^Job\b", self.application.kind.title(), row.name): row for row in self.rows}
 
+    def _list_guarantees(self, row: FaultTestRow) -> Sequence[str]:
+        """Return a row's promises, without a default one that a default row cannot show on containers.
+
+        Other default rows kill the store's processes, which loses the same writes there.
+        """
+        faults = self.options.faults
+        is_default = not faults.faults and LOSE_NO_WRITE_PHRASE not in map(normalise_name, faults.should)
+        may_hit_store = Target(row.target).dependencies or not self.dependency_cells
+        if is_default and self.options.cluster.is_default_lab and may_hit_store and Faults(row.fault).silences_node:
+            return [promise for promise in self.guarantees if promise != LOSE_NO_WRITE_PHRASE]
+        return self.guarantees
+
     def render_fault_table(self) -> str:
         """Return the suite that has one test for each fault."""
         faults = self.options.faults
         availability = DEFAULT_SERVICE_GUARANTEES if self.application.is_service and not faults.should else ()
         return self.render_suite(
             {
-                name: row.to_robot_cells(self.guarantees, faults.check_commands, availability)
+                name: row.to_robot_cells(self._list_guarantees(row), faults.check_commands, availability)
                 for name, row in self.rows_by_test_name.items()
             }
         )
@@ -189,6 +202,7 @@ class Trial:
             cluster=self.cluster,
             dependencies=self.dependency_cells,
             template=template,
+            optional_faults=() if template or self.options.faults.faults else list_optional_faults(self.rows),
         )
 
 

@@ -9,7 +9,7 @@ from functools import cache
 from robot import running
 
 from sage_cli.data import get_bundled_path
-from sage_lab.faults import FaultKind, Place
+from sage_lab.faults import FaultKind, Place, kind_of
 from SageLibrary.arguments.cell import escape_robot_cell
 from SageLibrary.arguments.faults import NO_FAULT, Faults, get_traits
 from SageLibrary.arguments.moment import Moment
@@ -144,6 +144,12 @@ def list_untried_faults(rows: Sequence[FaultTestRow], *, is_service: bool) -> li
     known_faults = [*(row.fault for row in make_fault_rows((), ())), *OPTIONAL_FAULTS]
     possible_faults = (fault for fault in known_faults if is_service or get_traits(fault).place is not Place.HEAD)
     return [fault for fault in possible_faults if fault not in tried_faults]
+
+
+def list_optional_faults(default_rows: Sequence[FaultTestRow]) -> list[str]:
+    """Return the default faults that some labs lack. The user has not named them, so they may be skipped."""
+    faults = dict.fromkeys(row.fault for row in default_rows if row.fault != NO_FAULT)
+    return [fault for fault in faults if kind_of(fault).needs or fault == FaultKind.DASHBOARD_KILLED]
 
 
 @cache

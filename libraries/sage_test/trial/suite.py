@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, DIFFERENCES_METADATA_KEY
 from sage_test.trial.cluster import TrialCluster
 from SageLibrary.arguments.cell import escape_robot_cell
+from SageLibrary.gaps import make_gap_tag
 
 ROBOT_CELL_SEPARATOR = "    "
 
@@ -20,11 +21,12 @@ def render_trial_suite(
     cluster: TrialCluster,
     dependencies: Sequence[Sequence[str]],
     template: str = "",
+    optional_faults: Sequence[str] = (),
 ) -> str:
     """Return the text of a Robot suite that starts an application and tests it under faults.
 
     ``app_start_arguments`` are passed by name to the Robot keyword that starts the application. ``cells_by_test_name``
-    maps the name of each test to the cells of its table row.
+    maps the name of each test to the cells of its table row. ``optional_faults`` are skipped if the lab lacks them.
     """
     app_start_keyword, template_keyword = (
         ("Serve Application", "Service Should Survive") if is_service else ("Submit Job", "Job Should Survive")
@@ -51,7 +53,8 @@ def render_trial_suite(
         "Test Teardown     Heal Every Fault",
         f"Test Template     {template or template_keyword}",
         "",
-        "Test Tags         destructive",
+        "Test Tags    destructive" if optional_faults else "Test Tags         destructive",  # as robocop formats them
+        *(f"...          {make_gap_tag(fault)}" for fault in optional_faults),
         "\n",
         "*** Variables ***",
         f"${{WORKER COUNT}}     {cluster.workers}",

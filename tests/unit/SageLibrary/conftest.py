@@ -35,6 +35,8 @@ def context(tmp_path: Path, silent_port: int) -> Context:
         "operations": OperationRunner(path),
         "supervision": SupervisorProcess(path),
         "is_supervised": True,
+        "unread_failures": [],
+        "background_failures": [],
     }
     lab = SimpleNamespace(config_path=path)
     return cast(

@@ -27,6 +27,7 @@ from SageLibrary.blame import classify_error
 from SageLibrary.context import Context
 from SageLibrary.keywords.faults import KILL_USER_PROCESSES_SCRIPT
 from SageLibrary.keywords.nodes import NodeKeywords, build_ray_start_command
+from SageLibrary.not_checked import Omissions
 
 
 class OneAnswer:
@@ -123,7 +124,9 @@ def test_what_managers_cannot_be_told_is_not_asked_of_them(tmp_path: Path) -> No
     with pytest.raises(AssertionError, match="CPU of Ray on head was 2, should be 1"):
         NodeKeywords(context).every_node_should_be_as_configured()
     ignored.append("head.num_cpus")
+    context.omissions = Omissions()
     NodeKeywords(context).every_node_should_be_as_configured()
+    assert ["head.num_cpus" in str(error) for error in context.omissions.pop()] == [True]
 
 
 @pytest.mark.parametrize(

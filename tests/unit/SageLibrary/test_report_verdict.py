@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from robot import rebot
 from robot import run as robot
-from robot.api import ExecutionResult, SkipExecution
+from robot.api import ExecutionResult
 
 from sage_cluster.config.workers import parse_worker
 from sage_cluster.errors import NodeError
@@ -33,6 +33,7 @@ from sage_results.recording.verdict import (
 )
 from SageLibrary import SageLibrary
 from SageLibrary.blame import is_raised_by_lab
+from SageLibrary.gaps import WrittenSkip
 from SageLibrary.listeners.recorder import EventLogPaths, RunRecorder
 from SageLibrary.observers.timeline import Timeline
 
@@ -172,7 +173,7 @@ def test_such_an_error_of_the_lab_is_infra(monkeypatch: pytest.MonkeyPatch) -> N
         (InconclusiveError("nobody was away"), InconclusiveError),
         (NodeError("no room", where="w1"), NodeError),
         (AssertionError("the state was 'lost'"), AssertionError),
-        (SkipExecution("this lab cannot"), SkipExecution),
+        (WrittenSkip("this lab cannot"), WrittenSkip),
     ],
     ids=lambda value: getattr(value, "__name__", None),
 )

@@ -22,7 +22,7 @@ def check(context, monkeypatch):
     """Return a function that checks a node, and returns the driver's command and what was not checked."""
 
     def run_check(output, status=0, *, node="worker-1", image=False, faults=()):
-        commands, reasons = [], []
+        commands = []
         answers = {"ps": (0, RAYLETS), "test": (int(image), ""), "timeout": (status, output)}
 
         def run(_, argv, **__):
@@ -31,9 +31,8 @@ def check(context, monkeypatch):
 
         context.lab.run, context.snapshot_ray_processes = run, lambda: NODES
         monkeypatch.setattr(task_check, "active", lambda _: [SimpleNamespace(kind=kind) for kind in faults])
-        monkeypatch.setattr(task_check, "record_not_checked", reasons.append)
-        task_check.assert_nodes_run_a_task(context, [node])
-        return commands[-1], reasons
+        gap = task_check.assert_nodes_run_a_task(context, [node])
+        return commands[-1], [str(gap)] if gap else []
 
     return run_check
 

@@ -19,10 +19,8 @@ from SageLibrary.keywords.scaling import ScalingKeywords
         (NodeKeywords, "ray_session_logs_should_be_archived", ["session_1", "worker-1"], "worker.log_dir"),
     ],
 )
-def test_the_step_names_what_it_did_not_check(group, step, arguments, subject, monkeypatch):
-    reasons = []
-    monkeypatch.setattr(f"{group.__module__}.record_not_checked", reasons.append)
+def test_the_step_names_what_it_did_not_check(group, step, arguments, subject):
     context = MagicMock(uses_external_commands=True, is_config_key_ignored=lambda _: True)
     getattr(group(context), step)(*arguments)
-    (reason,) = reasons
-    assert subject in reason
+    (call,) = context.omissions.record_missed_check.call_args_list
+    assert (subject in str(call.args[0]), call.args[0].names) == (True, ("managers",))

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 
-from robot.api import SkipExecution, logger
+from robot.api import logger
 from robot.errors import ExecutionFailed  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_cli.waiting import Deadline
@@ -26,6 +26,7 @@ from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import NoSuchNodeError
 from SageLibrary.blame import classify_error, reclassify_if_lab_failed
 from SageLibrary.context import Context
+from SageLibrary.gaps import GapError
 from SageLibrary.steps.faults import skip_if_any_fault_unsupported
 from SageLibrary.stress.search_space import FaultTargetPair, SupportsFaultSearch, generate_random_scenarios
 
@@ -69,7 +70,11 @@ class FaultSearch:
         search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
         search_space = self._application.get_search_space()
         fault_target_pairs = search_space.list_fault_target_pairs(faults)
-        if not (supported_pairs := [pair for pair in fault_target_pairs if self._is_fault_supported(pair[0])]):
+        if not (
+            supported_pairs := [
+                pair for pair in fault_target_pairs if self._is_fault_supported(pair[0], is_named=bool(faults))
+            ]
+        ):
             raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
         if (
             self._template_row.check_after_recovery or self._template_row.upgrade_version
@@ -110,10 +115,12 @@ class FaultSearch:
         rows.summarize(summary := "no failure found, which does not show that there is none")
         return summary + coverage_summary
 
-    def _is_fault_supported(self, fault: str) -> bool:
+    def _is_fault_supported(self, fault: str, *, is_named: bool) -> bool:
         try:
             skip_if_any_fault_unsupported(self._context, Faults(fault))
-        except SkipExecution:
+        except GapError as gap:
+            if is_named:
+                self._context.omissions.record_missed_check(gap)
             return False
         return True
 

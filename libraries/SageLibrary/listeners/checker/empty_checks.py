@@ -12,6 +12,7 @@ from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cli.data import get_bundled_path
 from sage_results.recording.metadata import add_not_checked
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.checks import find_keyword_call
 from SageLibrary.listeners.checker.dry_run_places import format_location
 from SageLibrary.listeners.checker.lost_cells import find_keyword, find_lost_cells
@@ -40,7 +41,7 @@ NEUTRAL_KEYWORDS = {"Log", "Log Many", "Log To Console", "Sleep", "No Operation"
 
 
 class EmptyCheckListener:
-    """Warns of these slips in a dry run, and lists them as not checked in a real one. No test's status changes.
+    """Warns of these slips in a dry run. In a real one, a check that a slip has lost makes the test inconclusive.
 
     Register it before the listeners that record results.
     """
@@ -51,8 +52,9 @@ class EmptyCheckListener:
         self._context = context
         self._test: result.TestCase | None = None
         self._unread_operation = ""
-        """The message about the last operation, if its result matters and no step has read it yet."""
+        """In a dry run, the message about the last operation, if its result matters and no step has read it yet."""
         self._has_action = self._has_check = False
+        self._lost_checks: list[str] = []
 
     def start_test(self, data: running.TestCase, outcome: result.TestCase) -> None:
         self._test, self._unread_operation, self._has_action, self._has_check = outcome, "", False, False
@@ -79,48 +81,51 @@ class EmptyCheckListener:
         if not self._test or (outcome.not_run and not is_dry_run):
             return
         call = find_keyword_call(keyword)
-        is_operation = bool(call and _returns_result(call.method))
-        if call and (call.name in RESULT_CHECKS or (is_dry_run and call.name in PARTIAL_RESULT_CHECKS)):
+        is_operation = bool(call and returns_result(call.method))
+        if call and call.name in RESULT_CHECKS | PARTIAL_RESULT_CHECKS:
             self._unread_operation = ""
         if not step:  # a setup or a teardown
             return
         is_action = is_operation or bool(call and call.name in ACTIONS)
         self._has_action |= is_action
         self._has_check |= not (is_action or keyword.name in NEUTRAL_KEYWORDS)
-        if call and (is_operation or call.name in PRECONDITIONS):
-            if not (is_dry_run and _is_in_branch()):  # a dry run takes every branch
+        if is_dry_run and call and (is_operation or call.name in PRECONDITIONS):
+            if not _is_in_branch():  # a dry run takes every branch
                 self._report(self._unread_operation)
             is_read = bool(data.assign) or _is_result_handled()
-            self._unread_operation = self._describe_unread(step) if is_operation and not is_read else ""
+            self._unread_operation = _describe_unread(step) if is_operation and not is_read else ""
 
     def end_test(self, data: running.TestCase, outcome: result.TestCase) -> None:
         if outcome.passed and self._unread_operation:
             self._report(self._unread_operation)
         elif outcome.passed and self._has_action and not self._has_check:
-            self._report(f"{_locate(data)}: '{data.name}' has no step that checks anything; add one with 'Should'")
-        self._test = None
+            message = f"{_locate(data)}: '{data.name}' has no step that checks anything; add one with 'Should'"
+            self._report(message, is_asked_for=False)
+        for message in self._lost_checks if outcome.passed else ():
+            self._context.omissions.add(InconclusiveError(f"not checked: {message}"))
+        self._test, self._lost_checks = None, []
 
-    def _describe_unread(self, step: running.Keyword) -> str:
-        advice = "add 'The Operation Should Succeed' or 'The Operation Should Fail'"
-        if BuiltIn().dry_run_active:
-            return f"{_locate(step)}: no step reads the result of '{step.name}', so its failure would pass; {advice}"
-        if (last := self._context.last_result) and not last.success:
-            return f"{_locate(step)}: '{last.operation}' failed, and no step read that result; {advice}"
-        return ""
-
-    def _report(self, message: str) -> None:
+    def _report(self, message: str, *, is_asked_for: bool = True) -> None:
         if message and BuiltIn().dry_run_active:
             logger.warn(message)
+        elif message and is_asked_for:
+            self._lost_checks.append(message)
         elif message and self._test:
             logger.console(f"\nnot checked: {message}")
             add_not_checked(self._test, message)
+
+
+def _describe_unread(step: running.Keyword) -> str:
+    advice = "add 'The Operation Should Succeed' or 'The Operation Should Fail'"
+    return f"{_locate(step)}: no step reads the result of '{step.name}'; {advice}"
 
 
 def _locate(item: running.Keyword | running.TestCase) -> str:
     return format_location(item.source, item.lineno)
 
 
-def _returns_result(method: Callable[..., object]) -> bool:
+def returns_result(method: Callable[..., object]) -> bool:
+    """Return whether a keyword runs an operation, and leaves its result to later steps."""
     return str(inspect.signature(method).return_annotation) == "OperationResult"
 
 

@@ -9,6 +9,9 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      5 minutes
 
+# A row that the lab cannot run makes its test inconclusive, unless a tag allows the gap. Existing machines lack these.
+Test Tags         may-skip:power    may-skip:cluster-link
+
 
 *** Test Cases ***
 A Lost Worker Comes Back

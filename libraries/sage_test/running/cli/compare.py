@@ -197,12 +197,13 @@ def negative_control(suites: tuple[str, ...], outputdir: Path) -> None:
 
     Runs the suites with managers that skip each `When` step and report success. Tests without such a step, and tests
     tagged idempotent, are skipped. A test that still passes proves nothing: it is listed, and the exit status is 1.
+    It is 4 if a test got no verdict, as when the lab cannot run it.
 
     \b
     Examples:
       sage-test negative-control robot/lifecycle.robot
     """
-    from sage_results.recording.verdict import Outcome
+    from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, Outcome
     from sage_test.running.negative_control import run_with_cluster_operations_disabled
 
     tests = [
@@ -214,4 +215,9 @@ def negative_control(suites: tuple[str, ...], outputdir: Path) -> None:
             [f"{len(passed_test_names)} of {len(tests)} tests passed although nothing was done", *passed_test_names]
         )
     )
-    sys.exit(1 if passed_test_names or not tests else 0)
+    unjudged = [test for test in tests if test.outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE}]
+    for test in unjudged:
+        click.echo(f"{test.outcome}, so not known to notice it: {test.name}")
+    if passed_test_names or not tests:
+        sys.exit(1)
+    sys.exit(EXIT_STATUS_BY_OUTCOME[Outcome.INCONCLUSIVE] if unjudged else 0)
