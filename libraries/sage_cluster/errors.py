@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import traceback
 from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import Literal, Self
 
 from sage_cli.errors import ExplainedError
-
-if TYPE_CHECKING:
-    from sage_cluster.model import ErrorKind
 
 
 class SageError(ExplainedError):
@@ -28,7 +25,7 @@ class SageError(ExplainedError):
         return self._timed_out or (cause.timed_out if isinstance(cause, SageError) else isinstance(cause, TimeoutError))
 
     @property
-    def kind(self) -> ErrorKind:
+    def kind(self) -> Literal["", "timeout"]:
         """The ``error_kind`` of a result with this error."""
         return "timeout" if self.timed_out else ""
 

@@ -5,6 +5,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from sage_lab import LabNode
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.target import Target
 from SageLibrary.observers.row_recorder import RowRecorder
@@ -36,6 +37,7 @@ def test_an_eviction_says_once_that_it_assumes_a_drain(monkeypatch, fault, notes
     monkeypatch.setattr(steps, "skip_if_any_fault_unsupported", MagicMock())
     monkeypatch.setattr(steps, "inject_on_nodes", lambda *_: MagicMock(injected_at={"": 0}, effective_at={"": 0}))
     context = MagicMock(rows=RowRecorder(MagicMock()), dependencies={})
+    context.machines = [LabNode(name, "worker", "c", "h") for name in ("worker-1", "worker-2")]
     context.rows.begin(fault)
     for worker in ("worker-1", "worker-2"):
         steps.inject_and_heal(context, Faults(fault), Target(worker), timedelta(0), {})

@@ -31,7 +31,7 @@ class Exploration(ExplorationKeywords):
         restarted = SimpleNamespace(success=True)
         cluster = SimpleNamespace(restart_cluster=lambda: restarted)
         context = SimpleNamespace(
-            lab=SimpleNamespace(nodes=nodes), get_results_directory=lambda: results, cluster=cluster
+            lab=SimpleNamespace(nodes=nodes), machines=nodes, get_results_directory=lambda: results, cluster=cluster
         )
         super().__init__(cast("Context", context))
         self._harms = harms
