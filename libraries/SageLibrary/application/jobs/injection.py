@@ -101,7 +101,7 @@ class JobFaultInjector:
                 return True
             parts = (part for _, part in row.faults.pair_with_targets(target))
             nodes = find_affected_nodes(
-                self._context, [node for part in parts for node in part.nodes(self._context.lab.nodes)]
+                self._context, [node for part in parts for node in part.nodes(self._context.machines)]
             )
             if needs_checkpoint and not job.has_checkpoint_for(nodes, since):
                 return False
@@ -155,7 +155,7 @@ class JobFaultInjector:
         self, row: ScenarioRow, has_dependency_traffic: Callable[[], bool], job: RunningJob
     ) -> Target | None:
         """Return ``row.target``, resolved to nodes, if the job is using it right now. Otherwise, return None."""
-        nodes = self._context.lab.nodes
+        nodes = self._context.machines
         try:
             target = row.target.resolved(nodes)
         except NoSuchNodeError:  # an actor that has not started yet
@@ -176,5 +176,5 @@ class JobFaultInjector:
             has_actor_to_hit(self._context, row.faults, node, row.actor)
             for name, part in row.faults.pair_with_targets(target)
             if get_traits(name).hits_one_actor
-            for node in part.nodes(self._context.lab.nodes)
+            for node in part.nodes(self._context.machines)
         )
