@@ -45,11 +45,9 @@ def run_on_nodes(
             details = dict(work(node))
         except Exception as error:  # noqa: BLE001 - a bug on one node must not hide the other nodes' results
             context.report(node.name, f"{running_phase} failed")
-            reported_error = error if isinstance(error, SageError) else DefectError.of(error, node.name)
+            failure = error if isinstance(error, SageError) else DefectError.of(error, node.name)
             elapsed = time.monotonic() - start_time
-            return NodeResult(
-                node.name, False, running_phase, elapsed, str(reported_error), error_kind=reported_error.kind
-            )
+            return NodeResult(node.name, False, running_phase, elapsed, str(failure), error_kind=failure.kind)
         context.report(node.name, success_phase)
         return NodeResult(node.name, True, success_phase, time.monotonic() - start_time, details=details)
 

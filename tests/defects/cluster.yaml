@@ -213,7 +213,7 @@
 - name: a dead dashboard keeps the workers out
   file: steps/head.py
   find: "result.success, is_newly_started"
-  put: "result.success and not dashboard_problem, is_newly_started"
+  put: "result.success and not outcome.error, is_newly_started"
   harm: The head runs, and the work of the whole cluster waits for a page that nobody looks at.
   caught_by: status / Dead Dashboard Does Not Prevent Workers From Starting
 - name: an added worker that does not join runs on

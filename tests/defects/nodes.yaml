@@ -1,7 +1,7 @@
 # Queries to nodes, and how their answers are combined.
 - name: one node's error is the last word
   file: parallel.py
-  find: "            elapsed = time.monotonic() - start_time"
+  find: "            return NodeResult(node.name, False, running_phase, elapsed, str(failure), error_kind=failure.kind)"
   put: "            raise"
   harm: The result does not say what became of the other nodes.
   caught_by: lifecycle / One Unreachable Worker Holds Up No Other
