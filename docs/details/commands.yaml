@@ -767,7 +767,7 @@ sage-test run: |
 
   | where | what is left out |
   |---|---|
-  | options, settings and command lines | a `Secret`, a URL's login, and any value whose name ends in `key` or has a word such as `password` or `token` |
+  | options, settings and command lines | a variable of the type Secret, a URL's login, and any value whose name ends in `key` or has a word such as `password` or `token` |
   | the configuration in the evidence | also comments, commands such as `setup_commands`, and all values of `env` except Ray's own settings |
   | collected logs | the values that were left out of the configuration, unless they are paths or have fewer than 8 characters |
   | evidence of existing machines | other users' files and logs, and the arguments of every program but the cluster user's Ray |
