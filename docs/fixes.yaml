@@ -138,7 +138,6 @@ fix:
   GapError: Run the test on a lab that can do it, or give it the tag that the message names.
   RuntimeError: Report it with the log.html of the run.
   ModelMismatchError: Repeat the run with its seed ([running-tests.md](running-tests.md)), and start at the first line that differs.
-  AttributeError: Check the spelling; [upgrading.md](upgrading.md) says which names are public.
   "SAGE_ACCELERATION is kvm, but KVM does not work: …": Do what `sage-lab doctor` says about KVM, or unset SAGE_ACCELERATION to emulate.
   "the machine runs, but has not finished its boot or its provisioning": Run `vagrant up`, which completes the provisioning.
 

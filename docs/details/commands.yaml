@@ -772,8 +772,6 @@ sage-test run: |
   | collected logs | the values that were left out of the configuration, unless they are paths or have fewer than 8 characters |
   | evidence of existing machines | other users' files and logs, and the arguments of every program but the cluster user's Ray |
 
-  Plain `pabot` writes all variables into `pabot_results/*/*_argfile.txt`; `sage-test run --processes` removes these files.
-
   #### When a slow test is infra
 
   A test that is too slow is infra, not failed, if the lab lost that time to a host stall or to other programs' CPU use:

@@ -57,12 +57,7 @@ COPY_TIMEOUT_SECONDS = 120.0
 def list_cluster_nodes(context: Context) -> list[Machine]:
     """Return the lab nodes that are configured as the cluster's head or workers, and not lost for good."""
     lost_nodes = {node for fault in context.lasting_faults for node in fault.targets}
-    worker_hosts = {host for host, _ in context.cluster.config.get_workers_ssh_hosts()}
-    return [
-        node
-        for node in context.lab.nodes
-        if node.name not in lost_nodes and (node.role == "head" or {node.name, node.cluster_address} & worker_hosts)
-    ]
+    return [node for node in context.machines if node.role != "spare" and node.name not in lost_nodes]
 
 
 def get_node_names_by_address(context: Context) -> dict[str, str]:

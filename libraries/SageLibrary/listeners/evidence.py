@@ -38,6 +38,7 @@ from SageLibrary.observers.evidence import (
     copy_config_and_supervisor_log,
     copy_event_logs,
 )
+from SageLibrary.observers.masked_configuration import MaskedConfiguration
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
@@ -166,11 +167,11 @@ class EvidenceListener:
     def _write_evidence_bundle(self, lab: Lab, directory: Path, test: RecordedTest, result: result.TestCase) -> None:
         start_time, results_directory = test.recording.begin, self._context.get_results_directory()
         collect(lab, directory, start_time)
-        status_file = directory / "status.json"
         try:
-            status_file.write_text(json.dumps(self._context.cluster.status_cluster().to_dict(), indent=2))
+            status = self._context.cluster.status_cluster().to_dict()
         except SageError as error:
-            status_file.write_text(json.dumps({"problem": str(error)}))
+            status = {"problem": str(error)}
+        (directory / "status.json").write_text(MaskedConfiguration(lab.config_path).mask(json.dumps(status, indent=2)))
         copy_config_and_supervisor_log(lab, directory)
         messages = baseline.mark_new_messages(
             results_directory, result.full_name, _collect_log_messages(lab, directory, start_time)

@@ -67,6 +67,9 @@ class RunRecorder:
         self.run = self.run or Run(root.name, start_timestamp, about=collect_run_metadata())
         self.earlier_run = read_earlier_run(earlier_directory, directory) if earlier_directory else None
         _remove_report(directory)
+        if _find_parallel_run(directory):  # pabot leaves the values of all variables here, and CI uploads them
+            for path in directory.glob("*_argfile.txt"):
+                path.unlink()
 
     def start_test(self, name: str, suite: str) -> None:
         """Start recording a test. ``suite`` is the full name of the test's suite.
@@ -169,7 +172,11 @@ def _remove_report(directory: Path) -> None:
     Run.remove(directory)
 
 
+def _find_parallel_run(directory: Path) -> Path | None:
+    """Return the output directory of the pabot run that this process belongs to. Argument files add a level."""
+    return next((parent.parent for parent in directory.parents[:2] if parent.name == PARALLEL_RESULTS_NAME), None)
+
+
 def _update_parallel_report(directory: Path) -> None:
-    for parent in directory.parents[:2]:  # with argument files, pabot adds a level
-        if parent.name == PARALLEL_RESULTS_NAME:
-            write_report_of_processes(parent.parent)
+    if run_directory := _find_parallel_run(directory):
+        write_report_of_processes(run_directory)

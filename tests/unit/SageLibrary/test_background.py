@@ -68,6 +68,7 @@ def test_an_answer_becomes_the_last_result(words: BackgroundKeywords, context: C
         "elapsed": 2.0,
         "error": "",
         "dry_run": False,
+        "error_kind": "",
     }
     next((context.get_results_directory() / "operations").glob("*.json")).write_text(json.dumps(answer))
     result = words.background_operation_should_end(LONG)

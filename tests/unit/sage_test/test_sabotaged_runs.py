@@ -227,13 +227,15 @@ def test_a_killed_process_of_a_parallel_run_is_not_left_out(tmp_path, command):
     assert "<title>inconclusive" in (tmp_path / "results/run.html").read_text()
 
 
-def test_pabot_with_argument_files_has_one_page(tmp_path):
+def test_pabot_with_argument_files_has_one_page_and_no_secret(tmp_path):
     write_suites(tmp_path)
     (tmp_path / "options").write_text("--variable A:1")
     options = ["--no-pabotlib", "--argumentfile1", "options", "--argumentfile2", "options", "--outputdir", "results"]
+    options += ["--variable", "API_KEY:marked-secret"]
     path = {"PATH": f"{Path(sys.executable).parent}:{environ()['PATH']}"}
     assert run_module("pabot.pabot", *options, "suites/a.robot", cwd=tmp_path, **path).returncode == 0
     assert "8 passed" in Page((tmp_path / "results/run.html").read_text()).text
+    assert not [path for path in (tmp_path / "results").rglob("*.*") if b"marked-secret" in path.read_bytes()]
 
 
 def test_a_merge_passes_only_with_every_shard_whole(tmp_path):

@@ -145,7 +145,7 @@ class JobRunner:
         try:
             driver = self.staged_application.start_command_on_head(
                 self._job.command,
-                command_environ={"SAGE_TASK_REPORT_SECONDS": f"{scale_seconds(TASK_REPORT_WAIT_SECONDS):g}"},
+                command_environ={"_SAGE_TASK_REPORT_SECONDS": f"{scale_seconds(TASK_REPORT_WAIT_SECONDS):g}"},
                 result_patterns=list(map(self.staged_application.expand_variables, self._job.result_file_patterns)),
             )
             context.application_logs.job_files = driver.output_paths

@@ -21,7 +21,7 @@ def without_packages(runtime_env: dict[str, Any] | None) -> dict[str, Any]:
     Ray must not try to install these packages: they are already installed, and the nodes cannot reach a package index.
     """
     _separate_raylet_messages()
-    if seconds := float(os.environ.get("SAGE_TASK_REPORT_SECONDS", "0")):
+    if seconds := float(os.environ.get("_SAGE_TASK_REPORT_SECONDS", "0")):
         _let_actors_report(seconds)
     return _protect_secrets({key: value for key, value in (runtime_env or {}).items() if key not in {"pip", "uv"}})
 

@@ -16,7 +16,7 @@ def test_one_wait_precedes_each_burst_of_kills_and_the_disconnection(monkeypatch
     monkeypatch.setitem(sys.modules, "ray", ray)
     monkeypatch.setitem(sys.modules, "ray._private.worker", worker)
     monkeypatch.setattr(sage_runtime_env, "time", SimpleNamespace(monotonic=lambda: clock.now, sleep=steps.append))
-    monkeypatch.setenv("SAGE_TASK_REPORT_SECONDS", seconds)
+    monkeypatch.setenv("_SAGE_TASK_REPORT_SECONDS", seconds)
     sage_runtime_env._let_actors_report.cache_clear()
     for _ in range(2):  # a job may call ray.init again
         sage_runtime_env.without_packages({})
