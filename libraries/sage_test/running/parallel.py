@@ -30,9 +30,7 @@ def run_suites_in_parallel(directory: Path, options: Sequence[str], suites: Sequ
         *("--outputdir", str(directory), *options, *suites),
     ]
     try:
-        return run_robot(
-            argv, {**os.environ, PARALLEL_LABS_VARIABLE: lab_name_prefix}, runner_module="pabot.pabot"
-        )
+        return run_robot(argv, {**os.environ, PARALLEL_LABS_VARIABLE: lab_name_prefix}, runner_module="pabot.pabot")
     finally:
         PABOT_SUITE_CACHE_PATH.unlink(
             missing_ok=True
