@@ -27,7 +27,8 @@ def trial(config: dict[str, int]) -> None:
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("storage", help="a directory that all nodes share")
-parser.add_argument("--max-failures", type=int, default=3)
+# Tune retries at once, also on the node whose disk is full, so an outage uses up about one failure per second.
+parser.add_argument("--max-failures", type=int, default=20)
 options = parser.parse_args()
 
 ray.init()
