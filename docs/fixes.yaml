@@ -134,6 +134,11 @@ fix:
 
   # Keywords of the suites
   ManagersError: Correct the name or the module as [`sage-test compare`](commands.md#sage-test-compare) says.
+  DriverScriptError: Read the script's error in the message, and the evidence that the failed test names.
+  NewerRunError: Upgrade sage-cluster-lab, or choose another output directory.
+  "robot refused to rerun the tests; correct its error above": Restore the suites that the run had, or run them anew.
+  "these are not parts of one run: …": Give every shard the same suites and options.
+  "the run in … broke off, so it cannot be rerun; run its suites again": "`sage-test verdict` shows the results that it has."
   AssertionError: See the step in log.html, and the evidence that the failed test names.
   GapError: Run the test on a lab that can do it, or give it the tag that the message names.
   RuntimeError: Report it with the log.html of the run.

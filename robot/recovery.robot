@@ -10,14 +10,9 @@ Test Setup        The Supervised Cluster Is Running
 Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
 
-Test Tags    recovery
-...          orchestration
-...          destructive
-...          may-skip:power
-...          may-skip:unplug
-...          may-skip:cluster-link
-...          may-skip:ssh-server
-...          may-skip:new-worker
+Test Tags         recovery    orchestration    destructive
+...               may-skip:power    may-skip:unplug    may-skip:cluster-link    may-skip:ssh-server
+...               may-skip:new-worker
 
 
 *** Test Cases ***
