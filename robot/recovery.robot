@@ -10,9 +10,7 @@ Test Setup        The Supervised Cluster Is Running
 Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
 
-Test Tags         recovery    orchestration    destructive
-...               may-skip:power    may-skip:unplug    may-skip:cluster-link    may-skip:ssh-server
-...               may-skip:new-worker
+Test Tags         recovery    orchestration    destructive    may-skip:power    may-skip:cluster-link
 
 
 *** Test Cases ***
@@ -69,6 +67,7 @@ Job Finishes Correctly When A Worker Dies
     Then Driver Script Output Should Be    333283335000
 
 Job Finishes Correctly When Two Of Three Workers Die
+    [Tags]    may-skip:new-worker
     Given Scale The Cluster    add    new-worker
     And The Operation Should Succeed
     And Start Driver Script    sum_with_retries.py    2
@@ -198,7 +197,7 @@ Worker That Keeps Crashing Is Quarantined Until An Operator Starts It
 
 SSH Outage Is Reported And Nothing Is Restarted
     [Documentation]    The SSH server of a worker is down, Ray on it is healthy.
-    [Tags]    core
+    [Tags]    core    may-skip:ssh-server
     ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    sshd down    worker-1
     Then Supervisor Should Report    worker-1    sshd does not listen    within=20 s
@@ -293,6 +292,7 @@ An Operator's Command Interrupts An Automatic Repair
 
 Supervisor Starts Only Workers That Belong To The Cluster
     [Documentation]    A worker that is only in the file is not started, and a removed one is not started again.
+    [Tags]    may-skip:new-worker
     Given Add Worker To The Configuration    new-worker
     Then Node State Should Remain    new-worker    stopped    3 s
     When Scale The Cluster    add    new-worker
@@ -305,7 +305,7 @@ Supervisor Starts Only Workers That Belong To The Cluster
     And Nothing Should Have Been Repaired
 
 Node Can Be Added Again After It Died While Joining
-    [Tags]    cgroup
+    [Tags]    cgroup    may-skip:new-worker
     Given Start Background Operation    scale    add    new-worker
     And Background Operation Should Print    new-worker: starting
     And Wait Until Ray Is Starting On Node    new-worker
@@ -319,6 +319,7 @@ Node Can Be Added Again After It Died While Joining
     [Teardown]    Clean Up And Remove Worker    new-worker
 
 Stop Command Reports A Worker That Disconnects
+    [Tags]    may-skip:unplug
     Given Slow Down Ray Shutdown On Node    worker-2
     And Start Background Operation    stop
     And Background Operation Should Print    worker-2: stopping
