@@ -90,7 +90,8 @@ def submit(
     """Run a job on the cluster and stream its output.
 
     Uses `ray job submit` through an SSH tunnel. Secrets, caches and files in .gitignore or .rayignore are not
-    uploaded; `!NAME` in .rayignore includes a file. The limit is 100 MiB after compression.
+    uploaded; `!NAME` in .rayignore includes a file. A link or a name that only suggests a secret is refused until
+    .rayignore decides on it. The limit is 100 MiB after compression.
 
     Exits with 0 if the job succeeds, 1 if it fails, and 4 if it is stopped. A lost connection is made again; if that
     fails, the status is 3, and the job may still run.

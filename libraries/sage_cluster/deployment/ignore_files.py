@@ -34,6 +34,12 @@ def compile_patterns(lines: Iterable[str]) -> GitIgnoreSpec:
     return GitIgnoreSpec(patterns)
 
 
+def escape_path(path: str) -> str:
+    """Return a pattern that matches a path, and that survives being copied from a terminal."""
+    escaped = re.sub(r"[][*?\\]", r"\\\g<0>", path)
+    return re.sub(r" (?=/|$)", "[ ]", "".join(each if each.isprintable() else "?" for each in escaped))
+
+
 def _read_ignore_file(path: Path) -> list[str]:
     """Return the lines of a file in UTF-8, UTF-16 or UTF-32. Raises DeploymentError: a guess could upload secrets."""
     try:
@@ -85,6 +91,13 @@ class IgnoreRules:
             if matching_line_index is not None:
                 return lines[matching_line_index].rstrip()
         return ""
+
+    def find_deciding_directory(self, path: Path, *, is_directory: bool) -> Path | None:
+        """Return the directory of the closest ignore file that matches a path. Outer files cannot override that one."""
+        for directory, _, spec in reversed(self.pattern_sets):
+            if spec.check_file(path.relative_to(directory).as_posix() + "/" * is_directory).index is not None:
+                return directory
+        return None
 
     def is_ignored(self, path: Path, *, is_directory: bool) -> bool:
         return self.find_matching_pattern(path, is_directory=is_directory)[:1] not in {"", "!"}

@@ -12,27 +12,40 @@ from pathlib import Path
 
 from pathspec import GitIgnoreSpec
 
-DENYLISTED_DIR_PATTERNS = """
-    .git/ .hg/ .svn/ .bzr/
+SECRET_DIR_PATTERNS = """
     .env/ .aws/ .azure/ .gcloud/ **/.config/gcloud/ .ssh/ .kube/ .docker/ .gnupg/ .password-store/ .terraform/ .vault/
     .chef/ .fly/ .huggingface/ .kaggle/ .ngrok2/ .oci/ .rclone/ .snowsql/ .secrets/ .credentials/ *.agilekeychain/
-    __pycache__/ .venv/ venv/ node_modules/ *.egg-info/ .eggs/ .tox/ .nox/ .cache/ .*_cache/
-    /build/ /dist/ /results/ /logs/ .idea/ .vscode/ .sage/ .ray/ .*.private/ .vagrant/ **/.config/gh/
+    .*.private/ **/.config/gh/
 """.split()
+CACHE_DIR_PATTERNS = """
+    .git/ .hg/ .svn/ .bzr/
+    __pycache__/ .venv/ venv/ node_modules/ *.egg-info/ .eggs/ .tox/ .nox/ .cache/ .*_cache/
+    .idea/ .vscode/ .sage/ .ray/ .vagrant/ lost+found/
+""".split()
+OUTPUT_DIRECTORIES = ("build/", "dist/", "results/", "logs/")
+"""Top-level directories that usually hold a program's output, but may be the input of another."""
+DENYLISTED_DIR_PATTERNS = [*SECRET_DIR_PATTERNS, *CACHE_DIR_PATTERNS, *(f"/{name}" for name in OUTPUT_DIRECTORIES)]
+AMBIGUOUS_FILE_PATTERNS = """
+    *.key.* *.der *.asc *.gpg *.pgp *.jwks *.truststore identity shadow *_rsa *_dsa *_ecdsa *_ed25519
+    privkey* *private[-_]key* *privatekey* *service[-_]account*.json *serviceaccount*.json
+    cookies.txt *.har *.pcap *.pcapng *.token
+""".split()
+"""Names that both secrets and ordinary data have. For example, an .asc file is a key or a map's grid."""
 DENYLISTED_FILE_PATTERNS = """
     .env .env.* .env~ *.env .envrc
-    *.pem *.pem.* *.key *.key.* *.p8 *.p12 *.pfx *.pkcs12 *.pk8 *.ppk *.der *.jks *.jceks *.keystore *.truststore *.bks
-    *.kdb *.kdbx *.psafe3 *.keychain *.keychain-db *.gpg *.pgp *.asc *.agekey *.jwk *.jwks *.keytab *.ovpn
-    id_rsa* id_dsa* id_ecdsa* id_ed25519* identity *_rsa *_dsa *_ecdsa *_ed25519 ssh_host_*key* secring.*
-    privkey* *private[-_]key* *privatekey* keyfile.json gcp[-_]key*.json *service[-_]account*.json *serviceaccount*.json
+    *.pem *.pem.* *.key *.key.bak *.p8 *.p12 *.pfx *.pkcs12 *.pk8 *.ppk *.jks *.jceks *.keystore *.bks
+    *.kdb *.kdbx *.psafe3 *.keychain *.keychain-db *.agekey *.jwk *.keytab *.ovpn
+    id_rsa* id_dsa* id_ecdsa* id_ed25519* ssh_host_*key* secring.*
+    keyfile.json gcp[-_]key*.json credentials credentials.json credentials.ini credentials.toml credentials.y*ml
+    secrets.json secrets.ini secrets.toml secrets.y*ml
     *firebase-adminsdk*.json application_default_credentials.json google-services.json client_secret*.json
     .netrc _netrc .pgpass pgpass.conf .my.cnf .mylogin.cnf .pypirc .npmrc .yarnrc .yarnrc.yml .dockercfg .htpasswd
     .dockerconfigjson htpasswd .git-credentials .gitcredentials .s3cfg .boto .passwd-s3fs .databrickscfg .vault-token
     .vault[-_]pass* vault[-_]pass* .ftpconfig .ftppass .remote-sync.json .msmtprc .fetchmailrc .esmtprc .smbcredentials
     .terraformrc terraform.rc *.tfstate *.tfstate.* *.tfvars *.tfvars.json kubeconfig kubeconfig.* *.kubeconfig
-    kaggle.json .modal.toml rclone.conf .rclone.conf .rhosts .shosts shadow gshadow master.passwd
-    wp-config.php localsettings.php .*_history cookies.txt cookies.sqlite *.har *.pcap *.pcapng
-    *.secret *.secrets *.cred *.creds *.credentials *.password *.token .secret .token .password
+    kaggle.json .modal.toml rclone.conf .rclone.conf .rhosts .shosts gshadow master.passwd
+    wp-config.php localsettings.php .*_history cookies.sqlite
+    *.secret *.secrets *.cred *.creds *.credentials *.password .secret .token .password
     !.env.example !.env.sample !.env.template !.env.dist !.env.defaults
     *.pyc *.pyo .coverage* .ds_store *.swp
 """.split()
@@ -71,6 +84,7 @@ The content of source files is still checked.
 
 _ENV_FILE_SUFFIXES = ["", ".local", ".txt", ".sh", ".bak"]
 _ALL_DENYLISTED_FILE_PATTERNS = [
+    *AMBIGUOUS_FILE_PATTERNS,
     *DENYLISTED_FILE_PATTERNS,
     *(
         f"{keyword}{suffix}"
@@ -141,7 +155,24 @@ def is_secret_or_cache_path(path: str) -> bool:
 
     A directory's path must end with "/".
     """
+    path = path.replace("\n", " ")  # pathspec finds no name below a directory with a line break
     return _compile_denylist(path.endswith("/")).match_file(path.lower())
+
+
+@cache
+def _compile_unambiguous_secrets() -> tuple[GitIgnoreSpec, GitIgnoreSpec]:
+    file_patterns = [*DENYLISTED_FILE_PATTERNS, *SOURCE_FILE_EXEMPTION_PATTERNS]
+    return GitIgnoreSpec.from_lines(file_patterns), GitIgnoreSpec.from_lines(SECRET_DIR_PATTERNS)
+
+
+def has_unambiguous_name(file_name: str) -> bool:
+    """Return whether only a secret or a cache has such a file name, as with .env but not with first_pass.csv."""
+    return _compile_unambiguous_secrets()[0].match_file(file_name.lower())
+
+
+def is_in_secret_directory(path: Path) -> bool:
+    """Return whether a path is a directory of secrets, such as .ssh, or lies in one."""
+    return _compile_unambiguous_secrets()[1].match_file(f"{path.as_posix().lower()}/")
 
 
 def is_data_path(path: str) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import shutil
+import stat
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass
@@ -13,13 +14,28 @@ from pathlib import Path
 
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.deployment.cluster_secrets import ClusterSecrets
-from sage_cluster.deployment.ignore_files import IgnoreRules, compile_patterns, read_inherited_git_rules
+from sage_cluster.deployment.ignore_files import IgnoreRules, compile_patterns, escape_path, read_inherited_git_rules
 from sage_cluster.deployment.never_packaged import (
+    DATA_DIRECTORIES,
+    OUTPUT_DIRECTORIES,
     contains_access_token,
     contains_any_token,
     contains_private_key,
+    has_unambiguous_name,
     is_data_path,
+    is_in_secret_directory,
     is_secret_or_cache_path,
+)
+from sage_cluster.deployment.undecided_paths import (
+    DATA_NAME_DOUBT,
+    LINK_DOUBT,
+    LOOP_DOUBT,
+    SECRET_NAME_DOUBT,
+    UNREADABLE_DOUBT,
+    UndecidedPath,
+    is_placeholder,
+    is_tool_output,
+    make_undecided_error,
 )
 from sage_cluster.errors import DeploymentError
 
@@ -38,6 +54,7 @@ DEFAULT_MAX_UPLOAD_BYTES = 500 * 1024**2
 MAX_LISTED_PATHS_PER_REASON = 20
 MAX_LARGE_PATHS_SHOWN = 5
 MIN_SHARE_OF_TOTAL_SIZE = 0.1
+MAX_SEARCHED_UNDECIDED_BYTES = 1024**2
 
 
 @dataclass(frozen=True)
@@ -122,7 +139,8 @@ def select_upload_files(root: Path, options: UploadOptions) -> SourceTree:
     """Select the files to upload from a directory.
 
     Git's ignore rules apply, including those in parent directories and in .git/info/exclude. Raises DeploymentError if
-    the total size exceeds the limit. The size is checked before the files are searched for secrets.
+    the total size exceeds the limit. The size is checked before the files are searched for secrets. Also raises it
+    if a path would be omitted on a guess: for an ambiguous name, as a link, or because it cannot be read.
     """
     root = root.resolve()
     scanner = _TreeScanner(root, options)
@@ -138,6 +156,8 @@ def select_upload_files(root: Path, options: UploadOptions) -> SourceTree:
         config_key_hint = f" ({options.size_limit_config_key})" if options.size_limit_config_key else ""
         raise make_upload_too_large_error(root, files, _format_mib(options.max_bytes) + config_key_hint)
     omission_reasons |= {name: scanner.scan_file_for_secrets(name) for name in files}
+    if undecided_paths := scanner.list_undecided_paths(omission_reasons):
+        raise make_undecided_error(root, undecided_paths)
     omitted_paths = sorted(OmittedPath(name, reason) for name, reason in omission_reasons.items() if reason)
     return SourceTree(root, tuple(sorted(name for name in files if not omission_reasons[name])), tuple(omitted_paths))
 
@@ -207,6 +227,9 @@ class _TreeScanner:
 
     def __init__(self, root: Path, options: UploadOptions) -> None:
         self.explicitly_included_paths: set[str] = set()
+        self._doubts: dict[str, str] = {}
+        self._decided_paths: set[str] = set()
+        self._rayignore_rules_by_dir: dict[Path, IgnoreRules] = {}
         self._root = root
         self._options = options
         self._deploy_exclude_spec = compile_patterns(options.exclude)
@@ -234,18 +257,24 @@ class _TreeScanner:
             rayignore_rules if relative_dir else rayignore_rules.with_patterns(directory, self._options.ray_excludes)
         )
         resolved_dir = directory.resolve()
+        self._rayignore_rules_by_dir[directory] = rayignore_rules
         for path in sorted(directory.iterdir()):
             is_directory = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises for a link into a closed directory
             rayignore_pattern = rayignore_rules.find_matching_pattern(path, is_directory=is_directory)
             is_explicitly_included = _is_explicitly_included(rayignore_pattern, path.name)
             if is_directory and path.is_symlink():
-                is_directory = is_explicitly_included and not any(
-                    ancestor.resolve().is_relative_to(path.resolve()) for ancestor in path.parents
-                )
+                is_directory = is_explicitly_included and not _is_loop(path)
             relative_path = relative_dir + path.name + "/" * is_directory
             if is_explicitly_included:
                 self.explicitly_included_paths.add(relative_path)
             reason = self._find_omission_reason(relative_path, resolved_dir / path.name, rayignore_pattern)
+            # For git, "data/" does not match a link, but its author has still decided about that name.
+            if not rayignore_pattern.startswith("!") and (
+                parent_omission_reason or gitignore_rules.is_ignored(path, is_directory=os.path.isdir(path))  # noqa: PTH112 - as above
+            ):
+                self._decided_paths.add(relative_path)
+            elif reason == DENYLISTED_REASON:
+                self._doubts[relative_path] = self._doubt_name(relative_path, gitignore_rules, rayignore_rules)
             if not reason and not rayignore_pattern.startswith("!"):
                 reason = parent_omission_reason or GIT_IGNORED_REASON * gitignore_rules.is_ignored(
                     path, is_directory=is_directory
@@ -284,6 +313,79 @@ class _TreeScanner:
         except OSError:
             return UNREADABLE_REASON
 
+    def list_undecided_paths(self, omission_reasons: dict[str, str]) -> list[UndecidedPath]:
+        """Return the omitted paths that the user has not decided on, and that may be needed on the nodes."""
+        undecided_paths = []
+        for name, reason in omission_reasons.items():
+            path, doubt = self._root / name, self._find_doubt(name, reason)
+            if doubt and name not in self._decided_paths and not self._is_secret_or_void(name):
+                rules = self._rayignore_rules_by_dir[path.parent]
+                directory = rules.find_deciding_directory(path, is_directory=os.path.isdir(path))  # noqa: PTH112 - as above
+                undecided_paths.append(UndecidedPath.of(path, directory or self._root, doubt))
+        return undecided_paths
+
+    def _doubt_name(self, relative_path: str, gitignore_rules: IgnoreRules, rayignore_rules: IgnoreRules) -> str:
+        """Return why a path that is omitted for its name may be needed, or "" if the name leaves no doubt."""
+        path = self._root / relative_path
+        if not relative_path.endswith("/"):
+            return self._doubt_file_name(relative_path)
+        if (
+            relative_path.lower() not in (*OUTPUT_DIRECTORIES, *DATA_DIRECTORIES)
+            or rayignore_rules.has_negated_pattern_under(path)  # the user has chosen among its files
+        ):
+            return ""
+        if not os.access(path, os.R_OK | os.X_OK):
+            return UNREADABLE_DOUBT
+        for name, reason in self.walk(relative_path, gitignore_rules, rayignore_rules):
+            is_candidate = not reason or (name not in self._decided_paths and self._find_doubt(name, reason))
+            if is_candidate and not (is_placeholder(Path(name).name) or is_tool_output(self._root, name)):
+                return DATA_NAME_DOUBT
+        return ""
+
+    def _doubt_file_name(self, relative_path: str) -> str:
+        path = self._root / relative_path
+        if has_unambiguous_name(path.name) or (path.parent == self._home and path.name.startswith(".")):
+            return ""
+        if is_secret_or_cache_path(relative_path):
+            return SECRET_NAME_DOUBT
+        return "" if path.suffix.lower() == ".log" else DATA_NAME_DOUBT  # a log is no part of a deployed project
+
+    def _find_doubt(self, relative_path: str, reason: str) -> str:
+        """Return why a path that is omitted for ``reason`` may be needed, or "" if that reason is beyond doubt."""
+        if reason == BAD_LINK_OR_SPECIAL_FILE_REASON:
+            return self._doubt_link(relative_path)
+        return UNREADABLE_DOUBT if reason == UNREADABLE_REASON else self._doubts.get(relative_path, "")
+
+    def _doubt_link(self, relative_path: str) -> str:
+        """Return why an omitted link may be needed, or "" if it stands for an excluded directory, such as .venv."""
+        path = self._root / relative_path
+        if not os.path.isdir(path):  # noqa: PTH112 - as above
+            return LINK_DOUBT
+        if self._deploy_exclude_spec.match_file(f"{relative_path}/"):
+            return ""
+        if f"{relative_path.lower()}/" not in OUTPUT_DIRECTORIES and self._is_denylisted(f"{relative_path}/"):
+            return ""
+        return LOOP_DOUBT if _is_loop(path) else LINK_DOUBT
+
+    def _is_secret_or_void(self, relative_path: str) -> bool:
+        """Return whether a path proves to be a secret, or has no content, like a socket or an editor's lock link."""
+        path = self._root / relative_path
+        target = Path(os.path.realpath(path))
+        if path.is_symlink() and (
+            has_unambiguous_name(target.name)
+            or is_in_secret_directory(target.relative_to(os.path.commonpath([target, self._root])))
+            or target in self._secrets.paths
+        ):
+            return True
+        try:
+            status = path.stat()
+        except OSError as error:
+            return not isinstance(error, PermissionError)
+        if not stat.S_ISREG(status.st_mode):
+            return not stat.S_ISDIR(status.st_mode)
+        is_small = status.st_size <= MAX_SEARCHED_UNDECIDED_BYTES
+        return is_small and self.scan_file_for_secrets(relative_path) not in {"", UNREADABLE_REASON}
+
     def _find_omission_reason(self, relative_path: str, path: Path, rayignore_pattern: str) -> str:
         """Return the reason to omit a path, or "" if there is none. Git's ignore rules are not checked here.
 
@@ -319,6 +421,10 @@ class _TreeScanner:
         )
 
 
+def _is_loop(link: Path) -> bool:
+    return any(ancestor.resolve().is_relative_to(link.resolve()) for ancestor in link.parents)
+
+
 def _is_explicitly_included(pattern: str, file_name: str) -> bool:
     """Return whether a ``!`` pattern is specific enough to allow the upload of a file that looks like a secret.
 
@@ -327,6 +433,6 @@ def _is_explicitly_included(pattern: str, file_name: str) -> bool:
     """
     pattern_basename = pattern[1:].rstrip("/").rpartition("/")[2]
     return pattern.startswith("!") and (
-        pattern_basename == file_name
+        pattern_basename in {file_name, escape_path(file_name)}
         or (fnmatchcase(file_name, pattern_basename) and is_secret_or_cache_path(pattern_basename))
     )

@@ -211,6 +211,15 @@ def test_large_files_need_a_mount_before_any_lab_is_made(tried, tmp_path, monkey
     assert tried("serve.yaml --mount 'model [1].bin'").exit_code == 0
 
 
+def test_a_doubtful_file_is_refused_before_any_lab_is_made(tried, tmp_path):
+    (tmp_path / "first_pass [1]_pass.csv").touch()
+    done = tried("serve.yaml")
+    (line,) = [line for line in done.output.splitlines() if line.startswith("!")]
+    assert done.exit_code == 2
+    (tmp_path / ".rayignore").write_text(line)
+    assert [tried("serve.yaml").exit_code for _ in range(2)] == [0, 0]  # the second run meets the first one's results
+
+
 def test_the_faults_that_were_not_tried_are_named(tried, monkeypatch):
     summaries = []
     monkeypatch.setattr(try_application, "_print_findings_and_exit", lambda *arguments: summaries.append(arguments[2]))

@@ -53,6 +53,16 @@ def test_a_package_can_be_made_without_any_node(config: Path, tmp_path: Path) ->
 
 
 @pytest.mark.slow
+def test_a_doubtful_file_is_refused_before_any_node_is_asked(
+    config: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(NodeDeployer, "open_session", lambda *_, **__: pytest.fail("a node was asked"))
+    project = lay_out(tmp_path / "project", {**PROJECT, "first_pass.csv": "1"})
+    result = call("--config", config, "deploy", "--project", project)
+    assert result.exit_code == 1
+    assert {"!/first_pass.csv", "/first_pass.csv"} <= set(result.output.splitlines())
+
+
 def test_what_is_left_out_of_the_package_is_reported_once(
     config: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -17,11 +17,11 @@ from sage_cluster.deployment.source_tree import (
     DENYLISTED_REASON,
     GIT_IGNORED_REASON,
     PRIVATE_KEY_REASON,
-    UNREADABLE_REASON,
     read_source_tree,
 )
 from sage_cluster.errors import DeploymentError
 from tests.support.projects import lay_out
+from tests.support.upload_refusals import paste_refusal
 
 FILES = {
     ".gitignore": "*.tmp\n/scratch/\n!keep.tmp\nnotes/*\n!notes/good.txt\n",
@@ -81,12 +81,11 @@ def test_rules_of_the_repository_around_a_project_hold(tmp_path: Path) -> None:
         "secrets.yaml",
         "pkg/__pycache__/a.pyc",
         ".mypy_cache/x",
-        "data/train.csv",
-        "pkg/model.safetensors",
+        "pkg/run.log",
         ".venv/bin/python",
     ],
 )
-def test_secrets_caches_and_data_stay_even_where_git_does_not_ignore_them(tmp_path: Path, name: str) -> None:
+def test_secrets_caches_and_logs_stay_even_where_git_does_not_ignore_them(tmp_path: Path, name: str) -> None:
     tree = read_source_tree(lay_out(tmp_path, {"setup.py": "", name: "x"}))
     assert tree.files == ("setup.py",)
     (out,) = tree.omitted_paths
@@ -114,7 +113,8 @@ SECRETS = """
 @pytest.mark.parametrize("written", [str, str.upper, str.title], ids=["small", "capitals", "title"])
 def test_the_usual_names_of_secrets_are_known(tmp_path: Path, written: Callable[[str], str]) -> None:
     lay_out(tmp_path, {"setup.py": "", **{f"pkg/{written(name)}": "x" for name in SECRETS.split()}})
-    assert read_source_tree(tmp_path).files == ("setup.py",)
+    paste_refusal(read_source_tree, tmp_path, "omit")
+    assert read_source_tree(tmp_path).files == (".rayignore", "setup.py")
 
 
 @pytest.mark.parametrize(
@@ -173,33 +173,34 @@ def test_patterns_of_the_configuration_add_and_take_back(tmp_path: Path) -> None
     assert read_source_tree(tmp_path, ["*.bin", "!pkg/ca.pem"]).files == ("pkg/ca.pem", "setup.py")
 
 
-def test_links_out_of_the_tree_stay(tmp_path: Path) -> None:
+def test_links_out_of_the_tree_stay_if_git_ignores_them(tmp_path: Path) -> None:
     (tmp_path / "outside").write_text("x")
     root = lay_out(tmp_path / "project", {"setup.py": "", "pkg/a.py": ""})
     (root / "out.py").symlink_to(tmp_path / "outside")
     (root / "in.py").symlink_to("pkg/a.py")
     (root / "there").symlink_to(tmp_path)
+    (root / ".gitignore").write_text("out.py\nthere/\n")
     tree = read_source_tree(root)
-    assert tree.files == ("in.py", "pkg/a.py", "setup.py")
+    assert tree.files == (".gitignore", "in.py", "pkg/a.py", "setup.py")
     assert {(one.path, one.reason) for one in tree.omitted_paths} == {
-        ("out.py", BAD_LINK_OR_SPECIAL_FILE_REASON),
+        ("out.py", GIT_IGNORED_REASON),
         ("there", BAD_LINK_OR_SPECIAL_FILE_REASON),
     }
 
 
-@pytest.mark.parametrize("secret", [".env", "ignored.txt", "pkg/key.txt", "excluded.bin"])
+@pytest.mark.parametrize("secret", [".env", "pkg/key.txt", ".ssh/config"])
 def test_a_link_carries_no_secret_of_the_tree_by_another_name(tmp_path: Path, secret: str) -> None:
     key = "-----BEGIN PRIVATE KEY-----\nMIIE\n"
     lay_out(
         tmp_path,
-        {"setup.py": "", ".gitignore": "ignored.txt\n", "pkg/a.py": "", secret: key if "key" in secret else "x"},
+        {"setup.py": "", "pkg/a.py": "", secret: key if "key" in secret else "x"},
     )
     git(tmp_path, "init", "--quiet")
     (tmp_path / "pkg/settings.txt").symlink_to(tmp_path / secret)
     (tmp_path / "pkg/again.txt").symlink_to("settings.txt")
     (tmp_path / "pkg/none.txt").symlink_to("nowhere")
-    tree = read_source_tree(tmp_path, ["*.bin"])
-    assert tree.files == (".gitignore", "pkg/a.py", "setup.py")
+    tree = read_source_tree(tmp_path)
+    assert tree.files == ("pkg/a.py", "setup.py")
     links = {one.path: one.reason for one in tree.omitted_paths if one.path.startswith("pkg/") and one.path != secret}
     assert links.keys() == {"pkg/settings.txt", "pkg/again.txt", "pkg/none.txt"}
     assert set(links.values()) <= {BAD_LINK_OR_SPECIAL_FILE_REASON, PRIVATE_KEY_REASON}
@@ -218,12 +219,12 @@ def test_the_digest_changes_with_content_name_and_mode_only(tmp_path: Path) -> N
     assert read_source_tree(tmp_path).compute_digest() != first
 
 
-def test_a_directory_that_cannot_be_read_is_left_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_directory_that_cannot_be_read_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lay_out(tmp_path, {"setup.py": "", "postgres/base": ""})
     monkeypatch.setattr(os, "access", lambda path, _mode: not str(path).endswith("postgres"))  # root may read all
-    tree = read_source_tree(tmp_path)
-    assert tree.files == ("setup.py",)
-    assert [(one.path, one.reason) for one in tree.omitted_paths] == [("postgres/", UNREADABLE_REASON)]
+    assert paste_refusal(read_source_tree, tmp_path, "send") == []
+    assert paste_refusal(read_source_tree, tmp_path, "omit") == ["/postgres/"]
+    assert read_source_tree(tmp_path).files == (".rayignore", "setup.py")
 
 
 def test_the_copy_has_the_packaged_files_and_nothing_else(tmp_path: Path) -> None:
@@ -243,8 +244,7 @@ def test_tokens_and_environment_files_are_known_by_their_names(tmp_path: Path) -
     secrets += " secret_key.txt env.prod env.production env-staging env.dev.local prod-env app.env.prod secrets.prod"
     others = "env.yaml env.example env.py dev-env.yml token_ids.json added_tokens.json api_token.py compat.txt"
     lay_out(tmp_path, dict.fromkeys(["setup.py", *secrets.split(), *others.split()], "x"))
-    tree = read_source_tree(tmp_path)
-    assert {one.path for one in tree.omitted_paths if one.reason == DENYLISTED_REASON} == set(secrets.split())
+    assert set(paste_refusal(read_source_tree, tmp_path, "omit")) == {f"/{name}" for name in secrets.split()}
 
 
 def test_an_access_token_is_known_by_its_content(tmp_path: Path) -> None:

@@ -13,6 +13,7 @@ from sage_cluster.deployment.archive import pack_archive
 from sage_cluster.deployment.source_tree import make_upload_too_large_error, read_source_tree
 from sage_cluster.errors import DeploymentError
 from tests.support.projects import lay_out
+from tests.support.upload_refusals import paste_refusal
 
 
 def names(archive):
@@ -53,6 +54,7 @@ def test_rayignore_overrides_gitignore_but_brings_no_secret_along(tmp_path, igno
 )
 def test_a_default_exclusion_is_lifted_only_by_name(tmp_path, patterns, sent):
     files = dict.fromkeys([".env", "ca.pem", "results/1/a", "credentials.json", ".docker/config.json"], "")
+    files[".gitignore"] = "results/"
     assert names(pack_archive(lay_out(tmp_path, {**files, ".rayignore": patterns}))) == sent
 
 
@@ -60,6 +62,7 @@ def test_a_link_to_outside_is_followed_on_request(tmp_path):
     lay_out(tmp_path, {"lib/a.py": "", "lib/.env": "", "app/.rayignore": "!lib"})
     for link in ("app/lib", "app/other", "lib/lib"):
         (tmp_path / link).symlink_to(tmp_path / "lib")
+    assert paste_refusal(pack_archive, tmp_path / "app", "omit") == ["/lib/lib", "/other"]
     assert names(pack_archive(tmp_path / "app")) == {"lib/a.py"}
 
 

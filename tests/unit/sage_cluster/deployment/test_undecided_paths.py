@@ -1,0 +1,134 @@
+"""An upload omits no file on a guess, and does not bother the owner of an ordinary project."""
+
+from __future__ import annotations
+
+import os
+import string
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from sage_cluster import ConfigManager
+from sage_cluster.cli.main import main
+from sage_cluster.deployment.archive import pack_archive
+from sage_cluster.deployment.source_tree import UploadOptions, read_source_tree, select_upload_files
+from sage_cluster.errors import DeploymentError
+from sage_cluster.work_manager import pack_declared_workloads
+from tests.support.projects import lay_out
+from tests.support.upload_refusals import paste_refusal
+
+APPLICATIONS = Path(__file__).parents[4] / "resources/applications"
+ODD_NAMES = ["a b", "[1]", "a*", "a?", "a\\b", "#a", "!a", " a", "a ", "a\nb", "a\tb", "客户", "[z-a]", "a\\", "\\[a]"]
+
+
+def select(root):
+    tree = select_upload_files(root, UploadOptions(include_data_files=True))
+    return {name for name in tree.files if Path(name).name not in {".rayignore", ".gitignore"}}
+
+
+@pytest.mark.parametrize(("action", "total"), [("send", 1111), ("omit", 1)])
+def test_data_with_odd_names_and_links_is_refused_until_decided(tmp_path, action, total):
+    files = {"baseline.csv": "1", "first_pass.csv": "10", "second_pass.csv": "100"}
+    app = lay_out(tmp_path / "app/data", files).parent
+    (app / "data/last-year.csv").symlink_to(lay_out(tmp_path, {"old.csv": "1000"}) / "old.csv")
+    assert len(paste_refusal(pack_archive, app, action)) == 3
+    assert sum(int((app / name).read_text()) for name in select(app)) == total
+
+
+@pytest.mark.parametrize("action", ["send", "omit"])
+@pytest.mark.parametrize("name", ODD_NAMES)
+def test_a_pasted_line_decides_on_its_path_only(tmp_path, name, action):
+    lay_out(tmp_path, {"outside/x": "", f"app/in/{name}/{name}_pass.csv": "", "app/ab": "", "app/1": ""})
+    (tmp_path / "app" / name).symlink_to(tmp_path / "outside/x")
+    (tmp_path / "app/in" / name / name).symlink_to(tmp_path / "outside")
+    paste_refusal(select, tmp_path / "app", action)
+    doubtful = {name, f"in/{name}/{name}_pass.csv", f"in/{name}/{name}/x"}
+    assert select(tmp_path / "app") == {"ab", "1", *(doubtful if action == "send" else ())}
+
+
+@pytest.mark.parametrize("action", ["send", "omit"])
+@pytest.mark.parametrize(
+    "name",
+    ["results/1/a.csv", "logs/a.log", "build/model.so", "dist/index.html", "dem.asc", "token/a.txt", "tokens.json"],
+)
+def test_a_name_alone_omits_nothing(tmp_path, name, action):
+    paste_refusal(select, lay_out(tmp_path, {name: ""}), action)
+    assert select(tmp_path) == ({name} if action == "send" else set())
+
+
+@pytest.mark.parametrize("action", ["send", "omit"])
+@pytest.mark.parametrize("name", ["data/train.parquet", "pkg/model.safetensors", "pkg/places.db"])
+def test_deploy_asks_about_data_files(tmp_path, name, action):
+    paste_refusal(read_source_tree, lay_out(tmp_path, {"setup.py": "", name: ""}), action)
+    assert (name in read_source_tree(tmp_path).files) == (action == "send")
+
+
+@pytest.mark.parametrize("action", ["send", "omit"])
+def test_the_line_is_for_the_ignore_file_that_wins(tmp_path, action):
+    paste_refusal(select, lay_out(tmp_path, {"in/.rayignore": "!*.csv", "in/first_pass.csv": ""}), action)
+    assert select(tmp_path) == ({"in/first_pass.csv"} if action == "send" else set())
+
+
+def test_a_link_to_an_ignored_file_is_refused(tmp_path):
+    (lay_out(tmp_path, {".gitignore": "raw/", "raw/1.csv": ""}) / "latest.csv").symlink_to("raw/1.csv")
+    assert paste_refusal(select, tmp_path, "send") == ["!/latest.csv"]
+    assert select(tmp_path) == {"latest.csv"}
+
+
+def test_sending_all_that_is_offered_sends_no_certain_secret(tmp_path):
+    token, key = "hf_" + string.ascii_letters[:34], "-----BEGIN PRIVATE KEY-----\nMIIE\n"
+    files = {".env": "", "hf_token.txt": token, "deploy_rsa": key, "results/.env": "", "results/db_password.txt": ""}
+    app = lay_out(tmp_path / "app", {**files, "results/a.csv": ""})
+    lay_out(tmp_path, {".aws/config": "", "prod.env": "", "notes": token})
+    for number, target in enumerate([".aws", ".aws/config", "prod.env", "notes"]):
+        (app / f"link{number}").symlink_to(tmp_path / target)
+    assert paste_refusal(select, app, "send") == ["!/results/"]
+    assert paste_refusal(select, app, "omit") == ["/results/db_password.txt"]
+    assert select(app) == {"results/a.csv"}
+
+
+@pytest.mark.parametrize("decision", [".gitignore", ".rayignore", "ray_excludes", "exclude"])
+def test_a_decision_of_the_user_is_not_questioned(tmp_path, decision):
+    patterns = ["*.csv", "logs/", "results/*", "data/"]
+    app = lay_out(tmp_path / "app", dict.fromkeys(["first_pass.csv", "logs/a", "results/a", "a.py"], ""))
+    (app / "old.csv").symlink_to(lay_out(tmp_path, {"out/x": ""}) / "out/x")
+    (app / "data").symlink_to(tmp_path / "out")
+    is_file = decision.startswith(".")
+    lay_out(app, {decision: "\n".join(patterns)} if is_file else {})
+    options = UploadOptions() if is_file else UploadOptions(**{decision: patterns})
+    assert set(select_upload_files(app, options).files) - {decision} == {"a.py"}
+
+
+@pytest.mark.parametrize("results", ["output.xml", "try/try.robot", "monday/output.xml", "README.md"])
+def test_an_ordinary_project_is_not_refused(tmp_path, results):
+    files = f"a.py .env ca.pem a.pyc build/lib/a.py dist/a.whl logs/.gitkeep __pycache__/a.pyc results/{results}"
+    app = lay_out(tmp_path / "app", dict.fromkeys(files.split(), ""))
+    lay_out(tmp_path, {"python/pyvenv.cfg": "", "modules/a.js": ""})
+    links = {".venv": "../modules", "env": "../python", "node_modules": "../modules", ".#a.py": "me@host.12:34"}
+    for name, target in {**links, "self": "self"}.items():
+        (app / name).symlink_to(target)
+    os.mkfifo(app / "pipe")
+    assert select(app) == set(read_source_tree(app).files) == {"a.py"}
+
+
+def test_the_output_of_a_test_run_hides_no_results_of_the_user(tmp_path):
+    lay_out(tmp_path, {"results/try/output.xml": "", "results/scores.csv": ""})
+    assert paste_refusal(select, tmp_path, "omit") == ["/results/"]
+
+
+def test_the_example_applications_are_not_refused():
+    directories = [path for path in APPLICATIONS.iterdir() if path.is_dir() and path.name != "__pycache__"]
+    assert directories
+    assert all(select(directory) for directory in directories)
+
+
+def test_submit_and_declared_work_refuse_before_they_connect(tmp_path):
+    config = "work: {jobs: {sum: {entrypoint: python job.py, runtime_env: {working_dir: app}}}}"
+    lay_out(tmp_path, {"c.yaml": config, "app/first_pass.csv": ""})
+    with pytest.raises(DeploymentError, match=r"(?m)^!/first_pass\.csv$"):
+        pack_declared_workloads(ConfigManager(tmp_path / "c.yaml"))
+    arguments = ["--config", str(tmp_path / "c.yaml"), "submit", "--working-dir", str(tmp_path / "app"), "--", "true"]
+    result = CliRunner().invoke(main, arguments)
+    assert result.exit_code
+    assert {"!/first_pass.csv", "/first_pass.csv"} <= set(result.output.splitlines())
