@@ -105,7 +105,7 @@ sage-cluster config import: |
   | SAGE's later format | `head_ip` and `worker_ips` |
   | SkyPilot node pools | the pool's first host is the head; `--pool` selects a pool |
   | Ansible inventory: INI, YAML or `ansible-inventory --list` | all SSH hosts; `--pool` selects a group |
-  | one `[USER@]HOST[:PORT]` on each line | read as an inventory without groups |
+  | one `[USER@]HOST[:PORT]` on each line | read as an inventory without groups; a host with another user or port is a further node |
 
   An import is limited to 10,000 hosts, 1 MiB before and after conversion, and 32,768 characters of start commands for each role.
 

@@ -59,8 +59,12 @@ def import_ansible_inventory(file_name: str, data: Mapping[Any, Any], group: str
     node_entry_by_host = {
         host: node
         for host in selected_hosts
-        if (node := _build_node_entry(file_name, host, variables_by_host[host], draft))
+        if (node := _build_node_entry(file_name, inventory.get_name(host), variables_by_host[host], draft))
     }
+    for host, (user, name, port) in inventory.further_logins.items():
+        if host in node_entry_by_host:  # nodes at one address need names of their own
+            node_name = "-".join(filter(None, (name, user, port if port or user else str(DEFAULT_SSH_PORT))))
+            node_entry_by_host[host]["name"] = re.sub(r"[^\w.-]", "_", node_name, flags=re.ASCII)
     for name in dict.fromkeys(
         name
         for host in node_entry_by_host

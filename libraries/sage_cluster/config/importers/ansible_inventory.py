@@ -14,10 +14,11 @@ from collections.abc import Iterator, Mapping
 from graphlib import CycleError, TopologicalSorter
 from itertools import islice, product
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from sage_cluster.config.document import parse, read_text
 from sage_cluster.config.importers.limits import MAX_HOSTS, MAX_INVENTORY_VALUES, MAX_VALUE_LENGTH, check_limit
+from sage_cluster.config.workers import DEFAULT_SSH_PORT
 from sage_cluster.errors import ConfigError
 
 _GROUP_KEYS = frozenset({"hosts", "children", "vars"})
@@ -34,8 +35,19 @@ def is_inventory(data: Mapping[Any, Any]) -> bool:
     )
 
 
+class Login(NamedTuple):
+    """The parts of ``[USER@]NAME[:PORT]``. An omitted part is empty."""
+
+    user: str
+    name: str
+    port: str
+
+
 class Inventory:
     """A parsed Ansible inventory.
+
+    Ansible knows a host by its name alone. Here, a name with another user or port is a further host, as with machines
+    behind one address. ``further_logins`` has these hosts.
 
     ``unreadable_files`` lists the files in `group_vars` and `host_vars` that could not be read. Raises ConfigError if a
     group or host range is malformed, or if the inventory is too large to import.
@@ -50,6 +62,9 @@ class Inventory:
         self._variable_file_cache: dict[tuple[str, str], dict[str, Any]] = {}
         self._groups_by_host: dict[str, set[str]] = defaultdict(set)
         self._value_count = 0
+        self._first_logins: dict[str, Login] = {}
+        self._host_by_login: dict[Login, str] = {}
+        self.further_logins: dict[str, Login] = {}
         self.unreadable_files: list[Path] = []
         for name, group in data.items():
             if name != "_meta":
@@ -83,10 +98,33 @@ class Inventory:
             *(self._variables_by_group[group] for group in groups),
             *(self._load_variable_files("group_vars", group) for group in groups),
             self._variables_by_host[host],
-            self._load_variable_files("host_vars", host),
+            self._load_variable_files("host_vars", self.get_name(host)),
         ]
         self._count_values_and_check_limit(sum(map(len, variable_layers)))
         return {key: value for layer in variable_layers for key, value in layer.items()}
+
+    def get_name(self, host: str) -> str:
+        """Return the name that the inventory gives a host, without user and port."""
+        return self.further_logins[host].name if host in self.further_logins else host
+
+    def _identify_host(self, login: Login, listed_names: set[str]) -> str:
+        """Return the host that an entry means. ``listed_names`` has the earlier names in the entry's own list.
+
+        Another list may repeat a host without its user or port.
+        """
+        first = self._first_logins.setdefault(login.name, login)
+        full_login = login._replace(port=login.port or str(DEFAULT_SSH_PORT))
+        if full_login not in self._host_by_login:
+            merged = Login(first.user or login.user, login.name, first.port or login.port)
+            is_compatible = login.user in {"", merged.user} and login.port in {"", merged.port}
+            if is_compatible and login.name not in listed_names:
+                self._first_logins[login.name] = merged
+                self._host_by_login[merged._replace(port=merged.port or str(DEFAULT_SSH_PORT))] = login.name
+                return login.name
+            address = f"[{login.name}]" if ":" in login.name else login.name
+            host = self._host_by_login[full_login] = f"{login.user}@{address}:{full_login.port}".removeprefix("@")
+            self.further_logins[host] = login
+        return self._host_by_login[full_login]
 
     def _get_priority(self, group: str) -> int:
         priority = str(self._variables_by_group[group].get("ansible_group_priority", ""))
@@ -101,13 +139,14 @@ class Inventory:
                 fix="move it below one of these",
             )
         self._variables_by_group.setdefault(name, {}).update(self._require_mapping(group.get("vars"), f"{name}.vars"))
+        listed_names: set[str] = set()
         for host_pattern, variables in self._index_entries_by_name(group.get("hosts"), f"{name}.hosts").items():
-            self._add_hosts(name, host_pattern, self._require_mapping(variables, host_pattern))
+            self._add_hosts(name, host_pattern, self._require_mapping(variables, host_pattern), listed_names)
         for child, child_content in self._index_entries_by_name(group.get("children"), f"{name}.children").items():
             self._children_by_group[name].add(child)
             self._add_group(child, child_content)
 
-    def _add_hosts(self, group: str, pattern: str, variables: Mapping[str, Any]) -> None:
+    def _add_hosts(self, group: str, pattern: str, variables: Mapping[str, Any], listed_names: set[str]) -> None:
         check_limit(self._file_name, len(pattern), MAX_VALUE_LENGTH, "characters in a host's name")
         user, _, pattern = pattern.rpartition("@")
         variables = {"ansible_user": user, **variables} if user else variables
@@ -122,10 +161,12 @@ class Inventory:
         self._count_values_and_check_limit(len(hosts) * (1 + len(variables) + pattern.count("[")))
         for host in hosts:
             name = host[1:-1] if re.fullmatch(r"\[[^\]]*\]", host) else host  # an IPv6 address
+            name = self._identify_host(Login(user, name, port_match[2] if port_match else ""), listed_names)
             self._variables_by_host.setdefault(name, {}).update(
                 {"ansible_port": port_match[2]} if port_match else {}, **variables
             )
             self._hosts_by_group[group].add(name)
+            listed_names.add(self.get_name(name))
         check_limit(self._file_name, len(self._variables_by_host), MAX_HOSTS, "hosts")
 
     def _resolve_group_hierarchy(self) -> None:

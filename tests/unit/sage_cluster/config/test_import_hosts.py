@@ -196,3 +196,23 @@ def test_expanding_and_mutated_files_are_imported_or_refused():
     command = [sys.executable, "-P", import_fuzzer.__file__, "1", "200"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert (done.returncode, done.stdout) == (0, ""), done.stderr
+
+
+@pytest.mark.parametrize(
+    ("text", "logins"),
+    [
+        ("h:2201\nh:2202\nh:2203\ng:2204\n", ["h:2201", "h:2202", "h:2203", "g:2204"]),
+        ("h:2201\nh\n", ["h:2201", "h:22"]),
+        ("alice@h\nbob@h\ncarol@h\n", ["alice@h:22", "bob@h:22", "carol@h:22"]),
+        ("[::1]:2201\n[::1]:2202\nx\n", ["::1:2201", "::1:2202", "x:22"]),
+        ("[workers]\nh:2202\nh:2203\n[head]\nh:2201\n[gpu]\nh:2203\n", ["h:2201", "h:2202", "h:2203"]),
+        ("h\nh:22\nh\ng\n", ["h:22", "g:22"]),
+        ("[head]\nh:2201\n[gpu]\nh\ng\n[big]\ng:2202\n", ["h:2201", "g:2202"]),
+    ],
+)
+def test_each_login_is_one_node(tmp_path, text, logins):
+    config, _ = imported(tmp_path, text)
+    assert [
+        f"{node.get('user', '')}@{node['host']}:{node.get('port', node.get('ssh_port', 22))}".lstrip("@")
+        for node in (config["head"], *config["workers_ssh_hosts"])
+    ] == logins
