@@ -66,6 +66,8 @@ Invalid Ports, Hosts And Options Are Refused With A Reason
     head: {env: {A-B: c}}    head.env    a variable's name
     head: &head {env: *head}    alias inside the value
     provider: {head_ip: a}    a cluster file of Ray    config import
+    {}    has no settings    head.host
+    cluster: {auth_token_pth: /token}    did you mean cluster.auth_token_path
 
 Adding A Worker Preserves The List Format
     [Documentation]    Comments, order and unknown keys stay where they are.

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 import sage_cluster.config
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
-from sage_cluster.config.check import format_value, reject_skipped_entries, validate_document
+from sage_cluster.config.check import format_value, reject_empty_document, reject_skipped_entries, validate_document
 from sage_cluster.config.document import Document, parse, read_text
 from sage_cluster.config.edit import are_strictly_equal, edit_yaml, to_plain_data
 from sage_cluster.config.exposure import generate_token_path
@@ -79,7 +79,9 @@ class ConfigManager:
 
     def load(self) -> Config:
         """Load and validate the configuration, and fill in defaults. The result is cached until the file changes."""
-        return self._load_document_and_config()[1]
+        document, config = self._load_document_and_config()
+        reject_empty_document(self._path, document)
+        return config
 
     def validate(self) -> Config:
         """Load the configuration with stricter checks than `load`.
@@ -88,6 +90,7 @@ class ConfigManager:
         such hosts and commands.
         """
         document, config = self._load_document_and_config()
+        reject_empty_document(self._path, document)
         reject_skipped_entries(self._path, document, config)
         return config
 
@@ -221,7 +224,7 @@ class ConfigManager:
         self._update_file(replace_data, create_if_missing=True)
 
     def create_default_config(self, *, auth: bool = False) -> Path:
-        """Create a default configuration file and return its path. Raises ConfigError if the file already exists.
+        """Create a default configuration file and return its path. Raises ConfigError if the file has content.
 
         The file has explanatory comments, and only its owner can read it. ``auth`` turns on token authentication if the
         cluster's Ray version supports it.
@@ -237,7 +240,7 @@ class ConfigManager:
         listed in comments. ``pool`` selects a SkyPilot pool or an Ansible group. ``auth`` has the same meaning as in
         `create_default_config`.
 
-        Raises ConfigError if the source lists no machines, or if the configuration file already exists.
+        Raises ConfigError if the source lists no machines, or if the configuration file has content.
         """
         path = Path(source).expanduser()
         auth_settings = {"auth_token_path": generate_token_path(), "auth_fallback": True} if auth else None
@@ -257,10 +260,10 @@ class ConfigManager:
 
     def _create_file(self, text: str) -> Path:
         with lock_for_writing(self._path, self._lock_timeout) as locked_path:
-            if os.path.lexists(locked_path):
+            if os.path.lexists(locked_path) and not (locked_path.is_file() and locked_path.stat().st_size == 0):
                 raise ConfigError("is there already", where=str(self._path), fix="edit it, or move it away first")
             validate_document(self._path, parse(self._path, text))
-            write_text_atomically(locked_path, text)
+            write_text_atomically(locked_path, text, private=True)
         return self._path
 
     def _load_document_and_config(self) -> tuple[Document, Config]:

@@ -28,7 +28,7 @@
   caught_by: configuration / Parallel Config Changes Are All Saved
 - name: the first file replaces the one that is there
   file: config_manager.py
-  find: "            if os.path.lexists(locked_path):\n                raise ConfigError(\"is there already\""
+  find: "            if os.path.lexists(locked_path) and not (locked_path.is_file() and locked_path.stat().st_size == 0):\n                raise ConfigError(\"is there already\""
   put: "            if not locked_path.parent:\n                raise ConfigError(\"is there already\""
   harm: A configuration that took a day is gone.
   caught_by: command-line / Failing Commands Explain The Error

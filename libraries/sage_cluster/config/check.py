@@ -11,15 +11,16 @@ import threading
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, get_args, get_origin
+from typing import Any, NamedTuple, get_args, get_origin
 
 from pydantic import BaseModel, ValidationError
 from pydantic.fields import FieldInfo
 
-from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
+from sage_cli.formats import FORMAT_VERSION_KEY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_cluster.config.document import Document, KeyPath
 from sage_cluster.config.foreign import detect_foreign_format, make_foreign_format_error
 from sage_cluster.config.migration import find_stored_key, migrate_config, migrate_key
+from sage_cluster.config.misspelt_guards import find_meant_guard
 from sage_cluster.config.node_settings import NodeSettings
 from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS, Config, is_loopback
 from sage_cluster.config.setup_guard import SkippedCommand, find_unsafe_setup_commands, remove_skipped_commands
@@ -43,10 +44,17 @@ class ConfigWarning(UserWarning):
     """A warning that the configuration file contains an unknown key or an outdated setting."""
 
 
+class _UnknownKey(NamedTuple):
+    key: KeyPath
+    suggestion: str
+    meant_guard: KeyPath
+
+
 def validate_document(path: Path, document: Document) -> Config:
     """Validate a parsed configuration file and return it as a `Config`.
 
-    Warns once about each unknown key. Unsafe setup commands are removed from the result, also with a warning.
+    Warns once about each unknown key, but refuses a misspelling of a key that guards security or data. Unsafe setup
+    commands are removed from the result, with a warning.
 
     Raises a single ConfigError that lists all problems.
     """
@@ -67,6 +75,7 @@ def validate_document(path: Path, document: Document) -> Config:
             where=str(path),
             fix="correct the file; nothing was changed",
         ) from error
+    _reject_misspelt_guards(path, document)
     for section, note in migration_notes:
         _warn_once(
             path, note, f"{path}:{document.get_line_number((section, 'ray_args'))}: in {section}.ray_args, {note}"
@@ -83,6 +92,30 @@ def validate_document(path: Path, document: Document) -> Config:
     )
 
 
+def reject_empty_document(path: Path, document: Document) -> None:
+    """Raise ConfigError if the file has no settings. Its defaults would direct every command at this machine."""
+    if not document.data.keys() - {FORMAT_VERSION_KEY}:
+        raise ConfigError(
+            "has no settings",
+            where=str(path),
+            fix="restore the file, or name the head: sage-cluster config set head.host HOST",
+        )
+
+
+def _reject_misspelt_guards(path: Path, document: Document) -> None:
+    if problems := [
+        f"{path}:{document.get_line_number(key)}: {format_key_path(key)} is not a known key; "
+        f"did you mean {format_key_path(meant_guard)}?"
+        for key, _, meant_guard in _find_unknown_keys(Config, document.data)
+        if meant_guard
+    ]:
+        raise ConfigError(
+            "\n  ".join(["a setting that guards security or data would be ignored:", *problems]),
+            where=str(path),
+            fix="correct or remove the key; nothing was changed",
+        )
+
+
 def reject_skipped_entries(path: Path, document: Document, config: Config) -> None:
     """Raise ConfigError if the configuration lists hosts under an unknown key, or has unsafe setup commands.
 
@@ -93,11 +126,12 @@ def reject_skipped_entries(path: Path, document: Document, config: Config) -> No
         _format_skipped_command(path, document, skipped_command)
         for skipped_command in find_unsafe_setup_commands(document)
     ]
+    unknown_keys = [(key, suggestion) for key, suggestion, _ in _find_unknown_keys(Config, document.data)]
     problems += [
         f"{path}:{document.get_line_number(key)}: {format_key_path(key)} is not read, and neither is any "
         "host in it; name the head in "
         "head.host and the workers in workers_ssh_hosts"
-        for key in find_unknown_keys_with_hosts(config, document, _find_unknown_keys(Config, document.data))
+        for key in find_unknown_keys_with_hosts(config, document, unknown_keys)
     ]
     if problems:
         raise ConfigError(
@@ -247,7 +281,7 @@ def _find_pydantic_model(annotation: object) -> type[BaseModel] | None:
     return next((model for part in get_args(annotation) if (model := _find_pydantic_model(part))), None)
 
 
-def _find_unknown_keys(annotation: Any, data: object, key: KeyPath = ()) -> Iterator[tuple[KeyPath, str]]:  # noqa: ANN401
+def _find_unknown_keys(annotation: Any, data: object, key: KeyPath = ()) -> Iterator[_UnknownKey]:  # noqa: ANN401
     if isinstance(data, list):
         for index, item in enumerate(data):
             yield from _find_unknown_keys(annotation, item, (*key, index))
@@ -264,13 +298,14 @@ def _find_unknown_keys(annotation: Any, data: object, key: KeyPath = ()) -> Iter
         field = model.model_fields.get(name)
         if field is None and migrate_key(dotted_key := format_key_path((*key, name))) == dotted_key:
             close_matches = difflib.get_close_matches(str(name), list(model.model_fields), n=1)
-            yield (*key, name), format_key_path((*key, close_matches[0])) if close_matches else ""
+            suggestion = format_key_path((*key, close_matches[0])) if close_matches else ""
+            yield _UnknownKey((*key, name), suggestion, find_meant_guard((*key, name), value, model.model_fields))
         elif field:
             yield from _find_unknown_keys(field.annotation, value, (*key, name))
 
 
 def _warn_about_unknown_keys(path: Path, document: Document) -> None:
-    for key, suggestion in _find_unknown_keys(Config, document.data):
+    for key, suggestion, _ in _find_unknown_keys(Config, document.data):
         name = format_key_path(key)
         hint = f"; did you mean {suggestion}?" if suggestion else ""
         text = f"{path}:{document.get_line_number(key)}: {name} is not a known key, it is kept and not used{hint}"

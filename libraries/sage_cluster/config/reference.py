@@ -24,7 +24,8 @@ PAGE_INTRODUCTION = """\
 `~/.sage/cluster.yaml` if only that exists. `sage-cluster config init` creates a commented file, `config check`
 validates it, and `config set KEY VALUE` changes one value and leaves the rest untouched.
 
-Every key is optional. Seconds may be fractional. Unknown keys are kept but ignored, with a warning.
+Every key is optional, but a file without any is refused. Seconds may be fractional. Unknown keys are kept but ignored,
+with a warning. A misspelling of a key that guards security or data, such as `auth_token_path` or `exclude`, is refused.
 `make docs` generates this page from the configuration schema.
 
 Values are read as typed. In `env`, `labels` and names, `3.10`, `0022` and `no` stay strings. Where a number is

@@ -68,9 +68,9 @@ def test_sections_with_defaults(manager: ConfigManager) -> None:
     assert manager.model.cluster.start_concurrency == 8
 
 
-def test_empty_file_means_defaults(tmp_path: Path) -> None:
+def test_an_empty_section_means_defaults(tmp_path: Path) -> None:
     file = tmp_path / "config.yaml"
-    file.write_text("# nothing yet\n")
+    file.write_text("head:\n")
     assert ConfigManager(file).get_ssh_config()["user"] == getpass.getuser()
 
 
@@ -177,7 +177,7 @@ def test_default_file(tmp_path: Path) -> None:
     assert stat.S_IMODE(manager.path.stat().st_mode) == 0o600
     before = manager.path.read_bytes()
     built_in = ConfigManager(tmp_path / "empty.yaml")
-    built_in.path.touch()
+    built_in.path.write_text("head:\n")
     assert manager.get_head_config() == built_in.get_head_config()
     assert manager.get_ssh_config() == built_in.get_ssh_config()
     with pytest.raises(ConfigError, match="is there already"):
