@@ -12,8 +12,13 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from sage_cluster.errors import ConfigError, RefusedError
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.paths import StatePaths
+from sage_cluster.state.writing import write_text_atomically
+
+TRIAL_WRITE_BYTES = 128 * 1024
+"""The room that a start needs beside the configuration, for the state files and their temporary copies."""
 
 
 class NodeStartRecord(NamedTuple):
@@ -46,6 +51,22 @@ class Membership:
     def read_last_starts(self) -> StartRecordsByNode:
         """Return the latest `NodeStartRecord` of each node that should be running, keyed by node name."""
         return self._file.read()
+
+    def check_can_record_starts(self) -> None:
+        """Try a write, before nodes are stopped in order to start them again. Raises RefusedError.
+
+        The caller must hold the cluster's lock.
+        """
+        trial_path = self._file.path.with_name(f"{self._file.path.name}.trial")
+        try:
+            write_text_atomically(trial_path, " " * TRIAL_WRITE_BYTES, private=True, durable=False)
+        except ConfigError as error:
+            raise RefusedError(
+                f"{error.what}; a start could not be recorded, so nothing was stopped",
+                where=str(trial_path.parent),
+                fix=error.fix,
+            ) from error
+        trial_path.unlink(missing_ok=True)
 
     def mark_wanted(self, names: Iterable[str]) -> None:
         """Record that the named nodes should be running. Raises ConfigError if the state file cannot be written."""
