@@ -59,8 +59,9 @@ cluster: |
   4. Delete those, in the same order.
 
   Pruning follows no link. In a running Ray it deletes only your own files that are named like logs, and that no process uses. If the logs in
-  use take a quarter of the disk, or exceed the limit on a filling disk, the largest are cut too. Drivers may then get its last lines
-  again, and whoever follows that job's output has to follow it anew.
+  use take a quarter of the disk, or exceed the limit on a filling disk, the largest are cut too. Whoever follows a job's cut output has to
+  follow it anew. A running worker's log `NAME` goes on as `worker-cutN-NAME`, from which Ray forwards the new lines to the driver. Its last
+  lines before the cut are in `NAME.0`, and `NAME` itself says so.
 
   With over 1,000 log files, `status` uses a measurement that can be ten minutes old.
 

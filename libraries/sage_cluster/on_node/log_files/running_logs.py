@@ -33,11 +33,13 @@ TARGET_FRACTION = 0.9
 MIN_IDLE_SECONDS = 10.0
 """The time for which a log is kept after its last line, so that Ray's log monitor can forward that line."""
 LOG_NAME_PATTERN = re.compile(r"\.(out|err|log)(\.\d+)?$")
-WORKER_PID_PATTERN = re.compile(r"worker.*[-_](\d+)\.(?:out|err|log)$", re.IGNORECASE)
+WORKER_PID_PATTERN = re.compile(r"worker.*[-_](\d+)\.(?:out|err|log)(?:\.0)?$", re.IGNORECASE)
 HEADER_BYTES = 4096
 HEADER_LINE_PATTERN = re.compile(rb"^:(?:job_id|actor_name):.*\n", re.MULTILINE)
 """Matches the lines from which Ray's log monitor learns whose output follows. Without a job, every driver gets it."""
 JOB_IN_NAME_PATTERN = re.compile(r"worker-[0-9a-f]+-(?!f{8})([0-9a-f]{8})-\d+\.")
+FORWARDED_LOG_PATTERN = re.compile(r"(?:worker-cut(?P<cuts>\d+)-)?(?P<name>worker-.*\.(?:out|err))")
+"""Matches a worker's output, which Ray's log monitor forwards, also under the name that it has after some cuts."""
 
 
 def prune_running_logs(log_dir: str, max_bytes: int) -> None:
@@ -90,6 +92,8 @@ def _split_by_use(files: Sequence[LogFile], directory: str) -> tuple[list[LogFil
             # A process can hide its open files, but a worker's log has its pid in the name.
             pid_match = None if name.startswith(JOB_OUTPUT_PREFIX) else WORKER_PID_PATTERN.search(name)
             is_used = path in open_paths or modified_at > idle_before or bool(pid_match and pid_match[1] in live_pids)
+            if output := FORWARDED_LOG_PATTERN.fullmatch(name):  # its writers know it by its first name
+                is_used = is_used or os.path.join(directory, f"{output['name']} (deleted)") in open_paths
             (used_logs if is_used else unused_logs).append(file)
     return unused_logs, used_logs, monitored_paths
 
@@ -100,7 +104,40 @@ def _cut_largest_logs(files: Sequence[LogFile], excess_bytes: int, tail_bytes: i
             return
         with suppress(OSError):
             if not _has_positioned_writer(path):
-                excess_bytes -= size - _cut_to_tail(path, tail_bytes)
+                output = FORWARDED_LOG_PATTERN.fullmatch(os.path.basename(path))
+                new_size = _cut_worker_output(path, output, tail_bytes) if output else _cut_to_tail(path, tail_bytes)
+                excess_bytes -= size - new_size
+
+
+def _cut_worker_output(path: str, output: re.Match[str], tail_bytes: int) -> int:
+    """Cut a running worker's output so that drivers get its new lines, and no old ones. Return the bytes that remain.
+
+    Ray's log monitor waits until a shortened file has its former size again, but reads an unknown name from the start.
+    So the file gets a new name, in a form that Ray's patterns for workers' logs match. Its last lines move to a name
+    that the monitor ignores. Raises OSError.
+    """
+    directory, name, cuts = os.path.dirname(path), output["name"], int(output["cuts"] or 0)
+    header, tail, size = _cut(path, tail_bytes, keeps_tail=False)
+    # The old name must never be missing, as the worker asks for its size at each task. With another file there, the
+    # monitor lets go of this one, which it would otherwise forward twice.
+    note = f"[cut: the last lines are in {name}.0, and later ones in worker-cut*-{name}]\n".encode()
+    note_path = os.path.join(directory, f"{name}.0")
+    _write_new_file(note_path, header + note, like=path)
+    os.link(path, os.path.join(directory, f"worker-cut{cuts + 1}-{name}"), follow_symlinks=False)
+    os.replace(note_path, path)
+    _write_new_file(note_path, TRUNCATION_NOTICE + tail, like=path)
+    if cuts > 1:
+        with suppress(FileNotFoundError):
+            os.unlink(os.path.join(directory, f"worker-cut{cuts - 1}-{name}"))
+    return size + len(tail)
+
+
+def _write_new_file(path: str, content: bytes, *, like: str) -> None:
+    """Replace ``path`` by a file with the mode of the file ``like``. A link at ``path`` is not followed."""
+    with suppress(FileNotFoundError):
+        os.unlink(path)
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, os.stat(like).st_mode & 0o777), "wb") as file:
+        file.write(content)
 
 
 def _delete_own_file(path: str, *, should_empty: bool) -> None:
@@ -114,7 +151,12 @@ def _delete_own_file(path: str, *, should_empty: bool) -> None:
 
 
 def _cut_to_tail(path: str, tail_bytes: int) -> int:
-    """Shorten a log to its header and its last whole lines, and return its new size. Raises OSError.
+    """Shorten a log to its header and its last whole lines, and return its new size. Raises OSError."""
+    return _cut(path, tail_bytes, keeps_tail=True)[2]
+
+
+def _cut(path: str, tail_bytes: int, *, keeps_tail: bool) -> tuple[bytes, bytes, int]:
+    """Shorten a log, and return its header, its last whole lines and its new size. Raises OSError.
 
     The file is rewritten in place, which needs no free space, and lets a writer that appends go on.
     """
@@ -124,18 +166,20 @@ def _cut_to_tail(path: str, tail_bytes: int) -> int:
         file_stat = os.fstat(file.fileno())
         if file_stat.st_nlink > 1 or file_stat.st_size <= MAX_TRUNCATED_LOG_BYTES + 2 * HEADER_BYTES:
             raise PermissionError(path)  # another name's content would go too, or too little is gained
-        header = b"".join(HEADER_LINE_PATTERN.findall(file.read(HEADER_BYTES)))
-        if b":job_id:" not in header and (job := JOB_IN_NAME_PATTERN.match(os.path.basename(path))):
+        header_lines = dict.fromkeys(HEADER_LINE_PATTERN.findall(file.read(MAX_TRUNCATED_LOG_BYTES)))
+        header = b"".join(header_lines)[:HEADER_BYTES]
+        header = header[: header.rfind(b"\n") + 1]
+        if b":job_id:" not in header and (job := JOB_IN_NAME_PATTERN.search(os.path.basename(path))):
             header = f":job_id:{job[1]}\n".encode() + header  # release 0.5.0 has replaced the beginning by zeros
         tail = os.pread(file.fileno(), tail_bytes, file_stat.st_size - tail_bytes).lstrip(b"\0")
         # Ray's jobs API reads strict UTF-8, so a line that is too long must still begin with a whole character.
         tail = tail.partition(b"\n")[2] or tail.lstrip(bytes(range(0x80, 0xC0)))
         file.seek(0)
-        file.write(header + TRUNCATION_NOTICE + tail)
+        file.write(header + TRUNCATION_NOTICE + (tail if keeps_tail else b""))
         file.write(os.pread(file.fileno(), MAX_TRUNCATED_LOG_BYTES, file_stat.st_size))  # written meanwhile
         size = file.truncate()
         os.utime(file.fileno(), ns=(file_stat.st_atime_ns, file_stat.st_mtime_ns))
-        return size
+        return header, tail, size
 
 
 def _has_positioned_writer(path: str) -> bool:

@@ -186,3 +186,41 @@ def test_ray_s_jobs_api_follows_a_cut_log(logs, line):
     text = asyncio.run(asyncio.wait_for(follow(), 20))
     assert text.splitlines()[1].startswith(("进", "度"))
     assert (len(text) < MIB, "\0" in text) == (True, False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_closed", [False, True], ids=["open", "closed by the monitor"])
+def test_ray_s_log_monitor_forwards_each_line_of_a_cut_worker_once(logs, monkeypatch, is_closed):
+    from ray._private.log_monitor import LogMonitor  # noqa: PLC0415 - importing Ray is slow
+
+    monkeypatch.setattr(running_logs, "is_disk_filling", lambda _: True)
+    (logs / "old").mkdir(parents=True)
+    path, batches = logs / f"worker-{'ab' * 28}-ffffffff-{os.getpid()}.out", []
+    monitor = LogMonitor("127.0.0.1", str(logs), SimpleNamespace(publish_logs=batches.append), lambda _: True)
+
+    def forward():
+        batches.clear()
+        monitor.update_log_filenames()
+        monitor.open_closed_files()
+        while monitor.check_log_files_and_publish_updates():
+            pass
+        return [line for batch in batches for line in batch["lines"] if not line.startswith("[")]
+
+    with path.open("a") as worker:
+        print("noise\n" * 1000 + ":job_id:01000000\n:actor_name:Trainer", file=worker, flush=True)
+        forward()
+        for cut in range(4):  # each time, the log outgrows the position at which it was last cut
+            lines = [f"{cut} {number:.<999}" for number in range(3000 + 100 * cut)]
+            print(*lines, sep="\n", file=worker, flush=True)
+            assert forward() == lines
+            assert {(batch["job"], batch["actor_name"], batch["pid"]) for batch in batches} == {
+                ("01000000", "Trainer", os.getpid())
+            }
+            if is_closed:
+                monitor._close_all_files()
+            prune_running_logs(str(logs), 2 * MIB)
+            assert sum(file.stat().st_size for file in logs.glob("worker*")) < MIB
+            assert path.with_suffix(".out.0").read_text().endswith(f"{lines[-1]}\n")
+            assert forward() == []
+    assert path.exists()  # Ray's worker asks for this file's size at each task
+    assert len(list_names(logs)) == 4
