@@ -28,6 +28,19 @@ def talk():
     time.sleep(2)
 ray.get(talk.remote())
 """
+OUTLAST_CUT = """
+import os, ray, time
+@ray.remote(resources={"worker": 1})
+def talk():
+    for _ in range(250):  # Ray's log monitor reads such lines, but does not forward them
+        print(":task_name:" + "x" * 100_000, flush=True)
+    print(":task_name:talk", "before", sep="\\n", flush=True)
+    while os.fstat(1).st_size > 10_000_000:
+        time.sleep(0.2)
+    print("after", flush=True)
+    time.sleep(3)
+ray.get(talk.remote())
+"""
 SPILL = """
 import ray
 @ray.remote(resources={"worker": 1})
@@ -160,6 +173,20 @@ def test_old_logs_are_pruned_and_a_filling_disk_is_reported(lab, cluster):
     finally:
         fault.heal()
     wait_for(lambda: len(read_alerts(cluster, "disk_relieved")), 1, 30)
+
+
+def test_a_worker_whose_log_is_cut_still_reaches_its_driver(lab, cluster):
+    def read_words():
+        return [word for word in run(cluster, "job", "logs", "cut").split() if word in {"before", "after"}]
+
+    submit(cluster, "cut", "--no-wait", "--", "python", "-c", OUTLAST_CUT)
+    wait_for(lambda: "before" in read_words(), True, 60)
+    fault = inject(lab, FaultKind.DISK_FULL, "worker-1", leave=20_000_000)
+    try:
+        wait_for(read_words, ["before", "after"], 60)
+    finally:
+        fault.heal()
+    run(cluster, "job", "status", "--wait", "cut")
 
 
 def test_output_after_a_binary_byte_comes_while_the_job_runs(cluster):
