@@ -29,13 +29,13 @@ def talk():
 ray.get(talk.remote())
 """
 OUTLAST_CUT = """
-import os, ray, time
+import ray, time
 @ray.remote(resources={"worker": 1})
 def talk():
     for _ in range(250):  # Ray's log monitor reads such lines, but does not forward them
         print(":task_name:" + "x" * 100_000, flush=True)
     print(":task_name:talk", "before", sep="\\n", flush=True)
-    while os.fstat(1).st_size > 10_000_000:
+    while ray._private.worker.global_worker.get_current_out_offset() > 10_000_000:
         time.sleep(0.2)
     print("after", flush=True)
     time.sleep(3)
@@ -181,6 +181,7 @@ def test_a_worker_whose_log_is_cut_still_reaches_its_driver(lab, cluster):
 
     submit(cluster, "cut", "--no-wait", "--", "python", "-c", OUTLAST_CUT)
     wait_for(lambda: "before" in read_words(), True, 60)
+    assert read_words() == ["before"]
     fault = inject(lab, FaultKind.DISK_FULL, "worker-1", leave=20_000_000)
     try:
         wait_for(read_words, ["before", "after"], 60)
