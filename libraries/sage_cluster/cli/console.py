@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
+from typing import TYPE_CHECKING
 
 import click
 
@@ -18,6 +19,9 @@ from sage_cluster.model import (
     SupervisorView,
     WorkStatus,
 )
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.protocol import SavedJobFiles
 
 STATE_COLOURS = {
     NodeState.RUNNING: "green",
@@ -66,6 +70,7 @@ def print_result(result: OperationResult, print_nodes: Callable[[OperationResult
     for node in result.nodes:
         if advice := node.details.get("driver_advice"):
             click.echo(advice)
+    _print_job_files({node.name: node.details.get("job_files", ()) for node in result.nodes})
     _print_warnings(result.warnings)
     if result.message:
         click.secho(result.message, fg="red")
@@ -113,6 +118,7 @@ def print_status(status: ClusterStatus) -> None:
         print_jobs_and_applications(status.work)
     if status.incidents:
         print_incidents(status.incidents)
+    _print_job_files({node.name: node.job_files for node in status.nodes})
     for warning in status.warnings:
         click.secho(warning, fg="yellow")
     print_node_problems(status.nodes)
@@ -141,6 +147,14 @@ def print_jobs_and_applications(statuses: Sequence[WorkStatus]) -> None:
             click.secho(
                 f"{workload_status.kind} {workload_status.name}: last error: {workload_status.last_error}", fg="yellow"
             )
+
+
+def _print_job_files(places_by_node: Mapping[str, Sequence[SavedJobFiles]]) -> None:
+    for name, places in places_by_node.items():
+        for place in places:
+            size = f"{place['bytes'] / 1e6:,.1f} MB" if place["bytes"] >= 10**5 else f"{place['bytes']:,} bytes"
+            bound = "" if place["is_complete"] else "at least "
+            click.echo(f"{name}: files that jobs wrote are kept in {place['path']} ({bound}{size})")
 
 
 def _print_warnings(warnings: Sequence[str]) -> None:

@@ -120,6 +120,7 @@ def build_node_status(node: RayNode, probe: ProbeResponse | SageError, node_tabl
         problem=_describe_unusable_raylet(node, probe) or probe.get("ray_problem", death_message),
         warnings=tuple(f"{node.name}: {warning}" for warning in warnings),
         damaged_parts=damaged_parts,
+        job_files=tuple(probe.get("job_files", ())),
     )
 
 

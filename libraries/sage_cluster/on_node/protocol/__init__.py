@@ -17,6 +17,7 @@ from sage_cluster.on_node.protocol.common import ErrorResponse as ErrorResponse
 from sage_cluster.on_node.protocol.common import FailFastList as FailFastList
 from sage_cluster.on_node.protocol.common import HeadSpec as HeadSpec
 from sage_cluster.on_node.protocol.common import HealthCheckSettings as HealthCheckSettings
+from sage_cluster.on_node.protocol.common import JobFilesField as JobFilesField
 from sage_cluster.on_node.protocol.common import LogLimits as LogLimits
 from sage_cluster.on_node.protocol.common import NodeSpec as NodeSpec
 from sage_cluster.on_node.protocol.common import ProcessRow as ProcessRow
@@ -24,6 +25,7 @@ from sage_cluster.on_node.protocol.common import RayAndPythonVersions as RayAndP
 from sage_cluster.on_node.protocol.common import RayletIdentity as RayletIdentity
 from sage_cluster.on_node.protocol.common import RayNodeInfo as RayNodeInfo
 from sage_cluster.on_node.protocol.common import Role as Role
+from sage_cluster.on_node.protocol.common import SavedJobFiles as SavedJobFiles
 from sage_cluster.on_node.protocol.common import SizeLimitedDict as SizeLimitedDict
 from sage_cluster.on_node.protocol.common import SpecWithTimeout as SpecWithTimeout
 from sage_cluster.on_node.protocol.declared_work import ApplyWorkSpec as ApplyWorkSpec

@@ -8,6 +8,7 @@ from sage_cluster.on_node.protocol.common import (
     DashboardStatus,
     FailFastList,
     HeadSpec,
+    JobFilesField,
     NodeSpec,
     RayAndPythonVersions,
     RayletIdentity,
@@ -112,7 +113,7 @@ class RayNodeListResponse(TypedDict):
     blocked: dict[str, str]
 
 
-class StartResponse(RayletIdentity):
+class StartResponse(RayletIdentity, JobFilesField):
     """The result of starting Ray on a node.
 
     ``cleared`` lists what was cleaned up from an earlier crash. ``command`` is the `ray start` command line, and is
@@ -158,7 +159,7 @@ class HeadStartResponse(StartResponse):
     driver_advice: NotRequired[str]
 
 
-class StopResponse(TypedDict):
+class StopResponse(JobFilesField):
     """The result of stopping Ray on a node.
 
     ``stopped`` lists the pids that exited, ``forced`` those that needed SIGKILL, and ``remaining`` those that are still

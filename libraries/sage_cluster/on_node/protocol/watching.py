@@ -9,6 +9,7 @@ from typing_extensions import NotRequired, TypedDict  # Before Python 3.12, pyda
 from sage_cluster.on_node.protocol.cluster_record import SharedStateRecord
 from sage_cluster.on_node.protocol.common import (
     FailFastList,
+    JobFilesField,
     NodeSpec,
     ProcessRow,
     RayAndPythonVersions,
@@ -116,7 +117,7 @@ class OptionalProbeFields(TypedDict, total=False):
     damaged_parts: FailFastList[str]
 
 
-class ProbeResponse(OptionalProbeFields):
+class ProbeResponse(OptionalProbeFields, JobFilesField):
     """The status that a node reports. See `raylet_health.get_raylet_health` for the values of ``health``."""
 
     processes: FailFastList[ProcessRow]

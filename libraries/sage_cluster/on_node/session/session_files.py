@@ -1,14 +1,15 @@
-"""Finds and removes Ray's session directories on this node, and archives their logs."""
+"""Finds and removes Ray's session directories on this node, and saves their logs and their jobs' files."""
 
 from __future__ import annotations
 
 import fcntl
 import os
+import re
 import shutil
 import stat
 import time
 import zlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import chain, islice
 from pathlib import Path
@@ -16,7 +17,9 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.log_files import log_limits
 from sage_cluster.on_node.session import state_files
+from sage_cluster.on_node.session.job_output import isolate_job_files
 from sage_cluster.on_node.session.run_record import remove_run
+from sage_cluster.on_node.session.saved_job_files import JOB_FILES_PREFIX, list_job_file_dirs, measure_directories
 from sage_cluster.on_node.session.sessions import (
     DASHBOARD_COMMAND_FILE,
     Process,
@@ -34,6 +37,7 @@ UNARCHIVED_LOG_DIR_PREFIX = "saved_"
 LOG_MOVE_TIMEOUT_SECONDS = 10.0
 """Time limit for moving logs, so that a stop finishes even if logs are large or all nodes write to a shared home."""
 COPY_CHUNK_BYTES = 2**20
+SYNC_INTERVAL_BYTES = 64 * COPY_CHUNK_BYTES
 MAX_LOGS_SAVED_BY_REPAIR = 3000
 """The number of log files beyond which pruning and moving them would delay a repair noticeably."""
 PARTIAL_COPY_NAME = "partial-copy"
@@ -107,6 +111,8 @@ def remove_sessions(
 ) -> list[str]:
     """Delete this user's Ray sessions in ``temp_dir`` and their spilled objects, and move their logs to ``log_dir``.
 
+    The files that jobs wrote go to ``log_dir`` too. Those that cannot be moved there stay in ``temp_dir``.
+
     Only paths with the names that Ray creates are touched. A session directory is kept if another node on this machine
     still uses it. It also remains if it contains another user's files, such as those that a container wrote as root.
     Returns the names of the removed sessions.
@@ -122,13 +128,14 @@ def remove_sessions(
         if _detach_from_shared_session(Path(link), Path(session_dir), bool(log_dir))
     ]
     for directory in list_session_directories(temp_dir):
+        job_places = isolate_job_files(directory.resolve(), _list_mount_points())
         if log_dir and (directory / "logs").is_dir():
             with suppress(OSError):  # The disk may have become read-only. The next start reports that.
                 shutil.move(
                     directory / "logs",
                     _make_unique_path(directory.with_name(f"{UNARCHIVED_LOG_DIR_PREFIX}{directory.name}")),
                 )
-        _remove_session_directory(directory)
+        _remove_all_but_job_files(directory.resolve(), job_places, Path(temp_dir))
         if not directory.exists():
             removed_session_names.append(directory.name)
     _remove_ray_discovery_files(Path(temp_dir))
@@ -136,9 +143,68 @@ def remove_sessions(
     for unarchived_log_dir in set(list_unarchived_log_dirs(temp_dir)).difference(initial_unarchived_logs):
         with suppress(OSError):
             os.utime(unarchived_log_dir)  # The age of these logs counts from now.
+    deadline = time.monotonic() + LOG_MOVE_TIMEOUT_SECONDS
     if log_dir and not (is_repair and _should_save_logs_later(temp_dir, log_dir, max_saved_sessions)):
         save_logs(temp_dir, log_dir, max_saved_sessions, limits, LOG_MOVE_TIMEOUT_SECONDS)
+    # A repair waits for a copy only if Ray needs the room. Otherwise the node's watch makes it.
+    may_copy = not is_repair or get_disk_space(temp_dir)[0] < MIN_FREE_DISK_BYTES
+    save_job_files(temp_dir, log_dir, deadline - time.monotonic() if may_copy else 0.0)
     return removed_session_names
+
+
+def save_job_files(temp_dir: str, log_dir: str, timeout: float) -> None:
+    """Move the files that jobs of finished sessions wrote from ``temp_dir`` to ``log_dir``.
+
+    Files stay where they are if a copy fails, would fill the disk, or takes more than ``timeout`` seconds.
+    """
+    sources, target_dir = list_job_file_dirs(temp_dir), Path(log_dir).expanduser()
+    if not sources or not log_dir or os.path.realpath(target_dir) == os.path.realpath(temp_dir):
+        return
+    deadline = time.monotonic() + timeout
+    with _try_lock_directory(temp_dir) as is_free:
+        for source in map(Path, sources if is_free else ()):
+            with suppress(OSError):
+                target_dir.mkdir(parents=True, exist_ok=True)
+                _move_job_files(source, _make_unique_path(target_dir / source.name), deadline)
+
+
+def _move_job_files(source: Path, destination: Path, deadline: float) -> None:
+    """Raises OSError, and then leaves ``source`` whole."""
+    with suppress(OSError):
+        source.rename(destination)
+        return
+    size, is_complete = measure_directories([str(source)], deadline)
+    if is_complete and size + MIN_FREE_DISK_BYTES <= get_disk_space(str(destination.parent))[0]:
+        _move_directory(source, destination, _make_copier(deadline, is_durable=True))
+
+
+def _remove_all_but_job_files(session_dir: Path, job_places: Collection[Path], temp_dir: Path) -> None:
+    """Delete a session except for ``job_places``, and give the rest its name as saved files in ``temp_dir``.
+
+    A rename needs no free space. If it fails all the same, the files stay in the session for the next attempt.
+    """
+    if not job_places:
+        _remove_session_directory(session_dir)
+        return
+    mount_points = _list_mount_points()
+    ancestors = {parent for place in job_places for parent in place.parents if parent.is_relative_to(session_dir)}
+    with suppress(OSError):
+        session_dir.chmod(stat.S_IRWXU)
+        for path in {path for parent in ancestors for path in parent.iterdir()} - {*ancestors, *job_places}:
+            if path.is_dir() and not path.is_symlink():
+                _remove_session_directory(path)
+            else:
+                with suppress(OSError):
+                    path.unlink()
+        # A move to another disk would empty a file system that a job has mounted here.
+        if not any(Path(mount_point).is_relative_to(session_dir) for mount_point in mount_points):
+            destination = _make_unique_path(temp_dir / f"{JOB_FILES_PREFIX}{session_dir.name}")
+            _move_job_files(session_dir, destination, time.monotonic() + LOG_MOVE_TIMEOUT_SECONDS)
+
+
+def _list_mount_points() -> set[str]:
+    paths = (os.fsdecode(line.split(b" ")[1]) for line in PROC_MOUNTS_PATH.read_bytes().splitlines())
+    return {re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), path) for path in paths}
 
 
 def list_finished_log_dirs(temp_dir: str, log_dir: str) -> list[Path]:
@@ -227,7 +293,8 @@ def _detach_from_shared_session(link: Path, session_dir: Path, should_save_logs:
         session_dir.name in live_session_names or (session_dir / "logs" / "gcs_server.out").exists()
     ):  # left to the head to remove
         return False
-    _remove_session_directory(session_dir)
+    job_places = isolate_job_files(session_dir.resolve(), _list_mount_points())
+    _remove_all_but_job_files(session_dir.resolve(), job_places, link.parent)
     if not (session_dir.parent / LATEST_SESSION_LINK).exists():
         _remove_ray_discovery_files(session_dir.parent)
     return not session_dir.exists()
@@ -273,31 +340,30 @@ def list_unarchived_log_dirs(temp_dir: str) -> list[Path]:
     return _find_owned_directories(temp_dir, f"{UNARCHIVED_LOG_DIR_PREFIX}{SESSION_NAME_GLOB}")
 
 
-def _move_log_directory(source: Path, destination: Path, copy_file: Callable[[str, str], None]) -> None:
+def _move_directory(source: Path, destination: Path, copy_file: Callable[[str, str], None]) -> None:
     """Move a directory, possibly to another file system. Raises OSError, but always leaves one complete copy."""
     with suppress(OSError):
         source.rename(destination)
         return
     partial_copy = destination.with_name(PARTIAL_COPY_NAME)
-    shutil.rmtree(partial_copy, ignore_errors=True)  # the last process may have been killed while it copied
+    _remove_session_directory(partial_copy)  # the last process may have been killed while it copied
     try:
-        shutil.copytree(source, partial_copy, symlinks=True, copy_function=copy_file)
+        partial_copy.mkdir(mode=stat.S_IRWXU)  # the copy gets its source's mode only at the end
+        shutil.copytree(source, partial_copy, symlinks=True, copy_function=copy_file, dirs_exist_ok=True)
         partial_copy.rename(destination)
     except OSError:
-        shutil.rmtree(partial_copy, ignore_errors=True)
+        _remove_session_directory(partial_copy)
         raise
-    shutil.rmtree(source, ignore_errors=True)
+    _remove_session_directory(source)
     if source.exists():  # Under its old name, the remainder would be archived again, and displace older logs.
         source.rename(source.with_name(f"undeletable-{source.name}"))
 
 
-def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int, timeout: float) -> None:
-    """Move the logs of finished sessions from ``temp_dir`` to ``log_dir``, keeping the newest ``max_saved_sessions``.
+def _make_copier(deadline: float, *, is_durable: bool = False) -> Callable[[str, str], None]:
+    """Return a function that copies a file, and raises TimeoutError after ``deadline``.
 
-    A full, unavailable, read-only or slow ``log_dir`` must not keep the node from stopping. Logs that cannot be moved
-    in time are therefore left for the next call.
+    With ``is_durable``, the copy is on the disk when the function returns.
     """
-    deadline = time.monotonic() + timeout
 
     def check_deadline() -> None:
         if time.monotonic() >= deadline:
@@ -311,13 +377,28 @@ def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int, timeout
             while chunk := file.read(COPY_CHUNK_BYTES):
                 check_deadline()
                 target_file.write(chunk)
+                if is_durable and not target_file.tell() % SYNC_INTERVAL_BYTES:  # one late sync could miss the deadline
+                    os.fsync(target_file.fileno())
+            if is_durable:
+                target_file.flush()
+                os.fsync(target_file.fileno())
         shutil.copystat(source, target)
 
+    return copy_with_deadline
+
+
+def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int, timeout: float) -> None:
+    """Move the logs of finished sessions from ``temp_dir`` to ``log_dir``, keeping the newest ``max_saved_sessions``.
+
+    A full, unavailable, read-only or slow ``log_dir`` must not keep the node from stopping. Logs that cannot be moved
+    in time are therefore left for the next call.
+    """
+    copy_file = _make_copier(time.monotonic() + timeout)
     for unarchived_log_dir in list_unarchived_log_dirs(temp_dir):
         with suppress(OSError):
             log_dir.mkdir(parents=True, exist_ok=True)
             destination = _make_unique_path(log_dir / unarchived_log_dir.name.removeprefix(UNARCHIVED_LOG_DIR_PREFIX))
-            _move_log_directory(unarchived_log_dir, destination, copy_with_deadline)
+            _move_directory(unarchived_log_dir, destination, copy_file)
     for saved_log_dirs in (list_session_directories(str(log_dir)), list_unarchived_log_dirs(temp_dir)):
         for old_log_dir in saved_log_dirs[: max(0, len(saved_log_dirs) - max_saved_sessions)]:
             shutil.rmtree(old_log_dir, ignore_errors=True)
@@ -328,8 +409,6 @@ def _make_unique_path(path: Path) -> Path:
 
     Names can collide because a recovered head reuses the name of a session whose logs were already saved.
     """
-    existing_names = sorted(sibling.name for sibling in path.parent.glob(f"{path.name}*"))
-    if not existing_names:
-        return path
-    last_suffix = existing_names[-1].removeprefix(path.name).lstrip("_")
-    return path.with_name(f"{path.name}_{int(last_suffix or 0) + 1:03}")
+    suffixes = (sibling.name.removeprefix(path.name).lstrip("_") for sibling in path.parent.glob(f"{path.name}*"))
+    numbers = [int(suffix or 0) for suffix in suffixes if not suffix or suffix.isdecimal()]  # not a user's ".tar"
+    return path.with_name(f"{path.name}_{max(numbers) + 1:03}") if numbers else path

@@ -14,6 +14,7 @@ from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.session.authentication import read_stored_token, remove_token
 from sage_cluster.on_node.session.node_lock import with_node_lock
 from sage_cluster.on_node.session.run_record import record_run
+from sage_cluster.on_node.session.saved_job_files import report_job_files
 from sage_cluster.on_node.session.session_files import (
     list_unarchived_log_dirs,
     remove_sessions,
@@ -50,6 +51,8 @@ class OtherClusterError(CannotError):
 @with_node_lock
 def stop(spec: StopSpec) -> StopResponse:
     """Stop this user's Ray processes on this node, and delete Ray's session directories, GCS tables and auth token.
+
+    The files that jobs wrote in those directories are saved.
 
     Processes get ``grace`` seconds between SIGTERM and SIGKILL. The raylet is stopped first, so that it can unregister
     while the GCS is still running. Raises ForeignRayError if another user's Ray uses the same directory. Raises
@@ -103,6 +106,7 @@ def stop(spec: StopSpec) -> StopResponse:
         "remaining": remaining_pids,
         "sessions_removed": removed_sessions,
         "logs_waiting": [str(path) for path in list_unarchived_log_dirs(temp_dir)],
+        **report_job_files(temp_dir, spec["log_dir"]),
     }
 
 

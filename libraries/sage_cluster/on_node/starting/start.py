@@ -33,6 +33,7 @@ from sage_cluster.on_node.session.authentication import (
 )
 from sage_cluster.on_node.session.node_lock import has_other_local_nodes, with_node_lock_unless_outdated
 from sage_cluster.on_node.session.run_record import record_run
+from sage_cluster.on_node.session.saved_job_files import report_job_files
 from sage_cluster.on_node.session.session_files import (
     list_session_log_dirs,
     remove_sessions,
@@ -220,6 +221,7 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
         return {
             "already_running": True,
             "cleared": [],
+            **report_job_files(temp_dir, spec["log_dir"]),
             "command": [],
             "raylet_pid": pid,
             "warnings": [],
@@ -266,6 +268,7 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
             return {
                 "already_running": False,
                 "cleared": cleanup_notes,
+                **report_job_files(temp_dir, spec["log_dir"]),
                 "command": command,
                 "raylet_pid": pid,
                 "fingerprint": get_environ_value(process.environ, SETTINGS_FINGERPRINT_VARIABLE),

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.log_files.running_logs import prune_running_logs
 from sage_cluster.on_node.session.authentication import read_stored_token
 from sage_cluster.on_node.session.run_record import record_run, select_parts
-from sage_cluster.on_node.session.session_files import list_unarchived_log_dirs, save_logs
+from sage_cluster.on_node.session.session_files import list_unarchived_log_dirs, save_job_files, save_logs
 from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.system.processes import is_alive
 from sage_cluster.on_node.watching.conditions import get_used_percent
@@ -121,7 +121,7 @@ class Housekeeper:
         self.used_percent_by_directory = {directory: get_used_percent(directory) for directory in directories}
 
     def prune_logs(self) -> None:
-        """Prune the running Ray's logs, and save those that a repair has left in ``temp_dir``."""
+        """Prune the running Ray's logs, and save the logs and jobs' files that are still in ``temp_dir``."""
         spec, raylet = self._get_watched()
         if not raylet:
             return
@@ -132,6 +132,7 @@ class Housekeeper:
             self._archived_for_node_id = raylet.node_id
             if list_unarchived_log_dirs(temp_dir):
                 save_logs(temp_dir, spec["log_dir"], spec["keep_logs"], limits, LOG_MOVE_TIMEOUT_SECONDS)
+            save_job_files(temp_dir, spec["log_dir"], LOG_MOVE_TIMEOUT_SECONDS)
 
 
 def _repeat(task: Callable[[], None], interval_seconds: float) -> None:

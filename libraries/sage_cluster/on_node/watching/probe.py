@@ -17,6 +17,7 @@ from sage_cluster.on_node.deploy.inventory import read_inventory
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.main import handle_request, write_prefixed_line
 from sage_cluster.on_node.session.run_record import read_run_record, select_parts
+from sage_cluster.on_node.session.saved_job_files import report_job_files
 from sage_cluster.on_node.session.sessions import (
     SETTINGS_FINGERPRINT_VARIABLE,
     check_no_foreign_ray,
@@ -71,6 +72,7 @@ def probe(spec: ProbeSpec) -> ProbeResponse:
         "load": os.getloadavg()[0],
         "free_bytes": get_disk_space(temp_dir)[0],
         "warnings": (get_storage_warnings(spec, raylet) if raylet else []) + get_oom_warnings(temp_dir),
+        **report_job_files(temp_dir, spec["log_dir"]),
         "clock": time.time(),
     }
 

@@ -47,7 +47,7 @@ def test_a_halted_gcs_is_hung_though_its_raylet_is_well(fakes: Fakes, tmp_path: 
         os.kill(gcs, signal.SIGSTOP)
         wait_for(lambda: Path(f"/proc/{gcs}/stat").read_text().rpartition(")")[2].split()[0], "T")
         began = time.monotonic()
-        query = spec(tmp_path, silent.getsockname()[1], ray_command=f"{tmp_path}/gone/ray")
+        query = spec(tmp_path, silent.getsockname()[1], ray_command=f"{tmp_path}/gone/ray", log_dir=f"{tmp_path}/logs")
         answer = probe(query)
     assert answer["health"] == "hung"
     assert time.monotonic() - began < query["answer_timeout"]

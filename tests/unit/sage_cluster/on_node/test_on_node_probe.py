@@ -27,6 +27,7 @@ from tests.support.waiting import wait_for
 def spec(temp_dir: Path, **more: object) -> dict[str, Any]:
     return {
         "temp_dir": str(temp_dir),
+        "log_dir": f"{temp_dir}-logs",
         "sage_home": str(temp_dir),
         "head_port": free_port(),
         "dashboard": True,

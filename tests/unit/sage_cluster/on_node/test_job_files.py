@@ -1,0 +1,230 @@
+"""Files that jobs wrote outlive their session, and Ray's own files do not."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import os
+import time
+import zipfile
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from sage_cluster.cli.console import print_result
+from sage_cluster.model import NodeResult, OperationResult
+from sage_cluster.on_node.session import saved_job_files, session_files
+from sage_cluster.on_node.session.saved_job_files import report_job_files
+from sage_cluster.on_node.session.session_files import create_session_symlinks, remove_sessions, save_job_files
+from sage_cluster.on_node.session.stop import stop
+from tests.support.sessions import SESSION, make_session
+from tests.support.waiting import wait_for
+
+PACKAGE = "runtime_resources/working_dir_files/_ray_pkg_12ab"
+MODULE = "runtime_resources/py_modules_files/_ray_pkg_34cd"
+UPLOAD = {"job.py": "print()", "data/in.csv": "1,2", "state.txt": "old"}
+WRITTEN = {
+    f"{PACKAGE}/model.bin": "weights",
+    f"{PACKAGE}/state.txt": "new",
+    f"{PACKAGE}/data/.out/poetry.lock": "",
+    f"{PACKAGE}/../beside.txt": "one up",
+    f"{MODULE}/cache.db": "rows",
+    "artifacts/run/driver_artifacts/result.json": "{}",
+}
+KEPT = {os.path.normpath(name): text for name, text in WRITTEN.items()}
+SCRATCH = {
+    f"{PACKAGE}/__pycache__/job.cpython-311.pyc": "code",
+    "runtime_resources/pip/1/virtualenv/lib/six.py": "six",
+    f"{PACKAGE}/.venv/pyvenv.cfg": "uv = 0.9",
+    "ray_spilled_objects_1/object": "spilled",
+    "node_ip_address.json": "{}",
+}
+SAVED = f"job_files_{SESSION}"
+
+
+def write(root, files):
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(text)
+
+
+def read(root):
+    return {str(path.relative_to(root)): path.read_text() for path in root.rglob("*") if path.is_file()}
+
+
+def await_later_file_times(directory):
+    """A job starts long after the unpacking, but the clock of files ticks only every few milliseconds."""
+    moment = time.time() + 0.002
+    wait_for(lambda: (directory.touch(), directory.stat().st_ctime > moment)[1], True)
+
+
+def unpack(session, zone_hours=0.0, size=13):
+    for package in (PACKAGE, MODULE):
+        write(session, {f"{package}.zip.lock": ""})
+        write(session / package, UPLOAD)
+        now = (datetime.now(UTC) + timedelta(hours=zone_hours)).strftime("%Y-%m-%d %H:%M:%S,%f")[:-3]
+        with (session / "logs/runtime_env_setup-01000000.log").open("a") as log:
+            log.write(f"{now}\tINFO uri_cache.py:71 -- Added URI gcs://{Path(package).name}.zip with size {size}\n")
+    await_later_file_times(session)
+
+
+def run_job(temp_dir, files=WRITTEN, **options):
+    make_session(temp_dir, SESSION)
+    unpack(temp_dir / SESSION, **options)
+    write(temp_dir / SESSION, {**files, **SCRATCH})
+    return temp_dir / SESSION
+
+
+@pytest.fixture
+def temp_dir(tmp_path):
+    return tmp_path / "ray"
+
+
+@pytest.fixture
+def log_dir(tmp_path):
+    return tmp_path / "logs"
+
+
+@pytest.fixture
+def two_disks(monkeypatch, log_dir):
+    rename = os.rename
+
+    def rename_on_one_disk(source, target):
+        if log_dir in Path(target).parents and log_dir not in Path(source).parents:
+            raise OSError(errno.EXDEV, os.strerror(errno.EXDEV))
+        rename(source, target)
+
+    monkeypatch.setattr(os, "rename", rename_on_one_disk)
+
+
+def fail(*_):
+    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
+@pytest.mark.parametrize("zone_hours", [0, 5.75, -8])
+@pytest.mark.parametrize("is_repair", [False, True])
+def test_exactly_the_written_files_are_kept(temp_dir, log_dir, is_repair, zone_hours):
+    os.utime(run_job(temp_dir, zone_hours=zone_hours) / PACKAGE / "model.bin", (0, 0))
+    assert remove_sessions(str(temp_dir), str(log_dir), 5, is_repair=is_repair) == [SESSION]
+    assert read(log_dir / SAVED) == KEPT
+    assert (log_dir / SAVED).stat().st_mode & 0o777 == 0o700
+    assert list(temp_dir.iterdir()) == []
+
+
+def test_a_stop_says_where_the_files_are(temp_dir, log_dir, capsys, monkeypatch):
+    monkeypatch.setenv("HOME", str(log_dir.parent))
+    run_job(temp_dir)
+    places = {"name": "w", "temp_dir": str(temp_dir), "log_dir": "~/logs", "keep_logs": 5}
+    response = stop({**places, "grace": 1, "cluster": "192.0.2.1", "role": "worker"})
+    print_result(OperationResult("stop", (NodeResult("head", True, "stopped", details=dict(response)),)))
+    assert f"head: files that jobs wrote are kept in {log_dir / SAVED} (22 bytes)" in capsys.readouterr().out
+
+
+def test_a_job_that_wrote_nothing_leaves_nothing(temp_dir, log_dir):
+    (run_job(temp_dir, {}) / "artifacts/empty").mkdir(parents=True)
+    remove_sessions(str(temp_dir), str(log_dir), 5)
+    assert (list(temp_dir.iterdir()), list(log_dir.iterdir())) == ([], [log_dir / SESSION])
+    assert report_job_files(str(temp_dir), str(log_dir)) == {}
+
+
+@pytest.mark.parametrize("doubt", ["no log", "no lock", "another size", "another clock"])
+def test_in_doubt_the_upload_is_kept_too(temp_dir, log_dir, doubt):
+    options = {"another size": {"size": 1}, "another clock": {"zone_hours": -0.01}}.get(doubt, {})
+    session = run_job(temp_dir, **options)
+    if name := {"no log": "logs/runtime_env_setup-01000000.log", "no lock": f"{PACKAGE}.zip.lock"}.get(doubt):
+        (session / name).unlink()
+    remove_sessions(str(temp_dir), str(log_dir), 5)
+    assert read(log_dir / SAVED).items() > {**KEPT, f"{PACKAGE}/job.py": "print()"}.items()
+
+
+def test_no_limit_on_logs_prunes_them_and_a_reused_name_replaces_none(temp_dir, log_dir):
+    write(log_dir, {f"{SAVED}.tar": ""})
+    for _ in range(2):
+        run_job(temp_dir)
+        remove_sessions(str(temp_dir), str(log_dir), 0, {"max_bytes": 1, "max_days": 1e-9})
+    (log_dir / f"{SAVED}.tar").unlink()
+    assert [read(path) for path in log_dir.iterdir()] == [KEPT, KEPT]
+    assert report_job_files(str(temp_dir), str(log_dir)) == {
+        "job_files": [{"path": f"{log_dir}/job_files_*", "bytes": 44, "is_complete": True}]
+    }
+
+
+@pytest.mark.usefixtures("two_disks")
+@pytest.mark.parametrize("obstacle", ["repair", "slow", "full", "write error", "no log_dir"])
+def test_files_that_cannot_be_moved_wait_in_temp_dir(temp_dir, log_dir, monkeypatch, obstacle):
+    run_job(temp_dir)
+    with monkeypatch.context() as patch:
+        if obstacle == "slow":
+            patch.setattr(session_files, "LOG_MOVE_TIMEOUT_SECONDS", 0.0)
+        elif obstacle == "full":
+            patch.setattr(session_files, "get_disk_space", lambda _: (10, 10**9))
+        elif obstacle == "write error":
+            patch.setattr(os, "fsync", fail)
+        target = "" if obstacle == "no log_dir" else str(log_dir)
+        assert remove_sessions(str(temp_dir), target, 5, is_repair=obstacle == "repair") == [SESSION]
+    assert read(temp_dir / SAVED) == KEPT
+    assert [place["path"] for place in report_job_files(str(temp_dir), target)["job_files"]] == [str(temp_dir / SAVED)]
+    save_job_files(str(temp_dir), str(log_dir), 60)
+    assert (read(log_dir / SAVED), (temp_dir / SAVED).exists()) == (KEPT, False)
+    assert (log_dir / SAVED).stat().st_mode & 0o777 == 0o700
+
+
+def test_files_stay_in_a_session_that_cannot_be_renamed(temp_dir, monkeypatch):
+    session = run_job(temp_dir)
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "rename", fail)
+        patch.setattr(os, "mkdir", fail)
+        assert remove_sessions(str(temp_dir), "", 5) == []
+    assert read(session) == KEPT
+    remove_sessions(str(temp_dir), "", 5)
+    assert read(temp_dir / SAVED) == KEPT
+
+
+def test_a_session_in_the_heads_directory_is_saved_too(tmp_path, temp_dir, log_dir):
+    temp_dir.mkdir()
+    create_session_symlinks(str(temp_dir), str(run_job(tmp_path / "head")))
+    assert remove_sessions(str(temp_dir), str(log_dir), 5) == [SESSION]
+    assert (read(log_dir / SAVED), list((tmp_path / "head").iterdir())) == (KEPT, [])
+
+
+def test_links_and_mounts_are_not_entered(tmp_path, temp_dir, log_dir, monkeypatch):
+    session, foreign = run_job(temp_dir).resolve(), {"__pycache__/a.pyc": "theirs"}
+    write(tmp_path / "shared", foreign)
+    write(session / PACKAGE / "my data", foreign)
+    (session / PACKAGE / "link").symlink_to(tmp_path / "shared")
+    (tmp_path / "mounts").write_text(f"server:/data {session / PACKAGE}/my\\040data nfs4 rw 0 0\n")
+    monkeypatch.setattr(session_files, "PROC_MOUNTS_PATH", tmp_path / "mounts")
+    assert remove_sessions(str(temp_dir), str(log_dir), 5) == []
+    assert read(tmp_path / "shared") == read(session / PACKAGE / "my data") == foreign
+    assert read(session).items() > KEPT.items()
+
+
+def test_a_status_does_not_wait_for_a_long_count(temp_dir, monkeypatch):
+    write(temp_dir / SAVED, KEPT)
+    monkeypatch.setattr(saved_job_files, "SCAN_TIMEOUT_SECONDS", -1)
+    assert not report_job_files(str(temp_dir), "")["job_files"][0]["is_complete"]
+
+
+@pytest.mark.slow
+def test_a_package_that_ray_itself_unpacked_is_recognized(tmp_path, temp_dir, log_dir):
+    from ray._private.ray_constants import LOGGER_FORMAT  # noqa: PLC0415 - Ray is slow to import
+    from ray._private.runtime_env.uri_cache import URICache  # noqa: PLC0415
+    from ray._private.runtime_env.working_dir import WorkingDirPlugin  # noqa: PLC0415
+
+    make_session(temp_dir, SESSION)
+    with zipfile.ZipFile(tmp_path / "app.zip", "w") as archive:
+        for name, text in UPLOAD.items():
+            archive.writestr(f"app/{name}", text)
+    logger, uri = logging.Logger("setup"), f"file://{tmp_path}/app.zip"
+    handler = logging.FileHandler(temp_dir / SESSION / "logs/runtime_env_setup-01000000.log")
+    handler.setFormatter(logging.Formatter(LOGGER_FORMAT))
+    logger.addHandler(handler)
+    plugin = WorkingDirPlugin(str(temp_dir / SESSION / "runtime_resources"), None)
+    URICache().add(uri, asyncio.run(plugin.create(uri, {}, None, logger)), logger)
+    handler.close()
+    await_later_file_times(temp_dir)
+    (next(temp_dir.rglob("job.py")).parent / "model.bin").write_text("weights")
+    remove_sessions(str(temp_dir), str(log_dir), 5)
+    assert list(read(log_dir / SAVED).values()) == ["weights"]
