@@ -139,6 +139,7 @@ fix:
   "robot refused to rerun the tests; correct its error above": Restore the suites that the run had, or run them anew.
   "these are not parts of one run: …": Give every shard the same suites and options.
   "the run in … broke off, so it cannot be rerun; run its suites again": "`sage-test verdict` shows the results that it has."
+  "…; a start could not be recorded, so nothing was stopped": Free space beside the configuration, or let this user write there.
   AssertionError: See the step in log.html, and the evidence that the failed test names.
   GapError: Run the test on a lab that can do it, or give it the tag that the message names.
   RuntimeError: Report it with the log.html of the run.

@@ -40,6 +40,7 @@ EXEMPT = {
     # Ray
     *("--include-log-monitor", "--metrics-export-port", "--no-monitor", "--system-config"),
     *("ActorUnavailableError", "OutOfDiskError", "max_failures", "num_cpus=", "storage_path", "timeout_s"),
+    *("RAY_RUNTIME_ENV_WORKING_DIR_CACHE_SIZE_GB", "runtime_env_setup"),
     # other programs
     *("--rerunfailed", "--testlevelsplit", "dialect="),
     *("--device", "--env-file", "--group-add", "--preserve-env", "--runtime", "--shm-size", "--ulimit"),
