@@ -54,6 +54,7 @@ class OutcomeCounts:
     """The unfinished tasks that the GCS has marked as failed, because their caller ended first."""
     tasks_left_by_actors: Counter[str] = field(default_factory=Counter)
     """The unfinished tasks that an actor called and did not cancel. It may have ended before reporting their end."""
+    tasks_made_by_actors: Counter[str] = field(default_factory=Counter)
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
@@ -84,6 +85,7 @@ class OutcomeCounts:
             unfinished_tasks=count_by_name("unfinished"),
             unreported_tasks=count_by_name("unreported"),
             tasks_left_by_actors=count_by_name("left_by_actors"),
+            tasks_made_by_actors=count_by_name("made_by_actors"),
             fates=Fates.from_events(gcs_events),
             recorded_names=None if recorded is None else frozenset(map(_shorten_name, recorded)),
         )
@@ -143,6 +145,15 @@ class OutcomeCounts:
     def find_new_failures(self, baseline: OutcomeCounts) -> set[str]:
         """Return the task functions with more failed calls than in ``baseline``, whether repeated or not."""
         return set(self._count_extra_failures(baseline))
+
+    def find_uncountable_failures(self, baseline: OutcomeCounts) -> set[str]:
+        """Return the task functions with new failures whose normal number of calls Ray may have recorded too low.
+
+        A caller reports its calls on a timer. An actor can be killed between two reports, by any holder of its handle,
+        and then leaves no trace of its last calls.
+        """
+        uncertain = self.tasks_made_by_actors + baseline.tasks_made_by_actors + baseline.unfinished_tasks
+        return self.find_new_failures(baseline) & uncertain.keys()
 
     def find_abandoned_tasks(self, baseline: OutcomeCounts) -> set[str]:
         """Return the task functions that were left unfinished, and finished less often than in ``baseline``."""

@@ -237,6 +237,9 @@ class JobRunChecker:
         if run.fault_times and (counts.is_task_table_empty or baseline_counts.is_task_table_empty):
             message = f"{NO_TASK_RECORD_MESSAGE}, and no result was compared"
             return _make_unproven_result(LOSE_NO_WORK_PHRASE, message, MISSING_RESULT_CHECK_ADVICE, TASK_EVENTS_ADVICE)
+        if gap := self._describe_uncountable_failures(run):
+            message = f"{gap}, and no result was compared"
+            return _make_unproven_result(LOSE_NO_WORK_PHRASE, message, MISSING_RESULT_CHECK_ADVICE)
         return None
 
     def _describe_missing_record(self, run: JobRun) -> str:
@@ -248,6 +251,11 @@ class JobRunChecker:
             return f"{GCS_UNREADABLE_MESSAGE} without faults, so lost tasks were not counted"
         if names := {*run.unrecorded_tasks, *self.baseline.unrecorded_tasks}:
             return f"Ray has no record of {format_short_list(names)}, so its lost calls were not counted"
+        return self._describe_uncountable_failures(run)
+
+    def _describe_uncountable_failures(self, run: JobRun) -> str:
+        if names := run.outcome_counts.find_uncountable_failures(self.baseline.outcome_counts):
+            return f"calls of {format_short_list(names)} failed; Ray's record cannot show that the job repeated them"
         return ""
 
     def _describe_finished_work(self, run: JobRun) -> str:

@@ -112,8 +112,8 @@ class GcsReader:
         In the result, ``raised`` counts the tasks that failed because their code raised an exception. ``interrupted``
         counts the task attempts whose process or node died, even if Ray then retried them. ``unfinished`` counts the
         tasks that were cancelled, or whose caller ended without reporting them; ``left_by_actors`` counts those of
-        them that an actor made and did not cancel. ``recorded`` counts all attempts that Ray has a record of, also
-        those of its libraries, under each of their names.
+        them that an actor made and did not cancel, and ``made_by_actors`` all calls that an actor made. ``recorded``
+        counts all attempts that Ray has a record of, also those of its libraries, under each of their names.
         """
         actors = [
             actor_data
@@ -163,6 +163,12 @@ class GcsReader:
             attempt.task_info.func_or_class_name
             for attempt in attempts
             if self._is_interrupted_task(attempt) and attempt.task_id not in unreported_ids
+        )
+        caller_ids = {actor.actor_id for actor in self._list_actors(None)}
+        counts_by_outcome["made_by_actors"] = Counter(
+            task.task_info.func_or_class_name
+            for task in attempts
+            if task.task_info.parent_task_id[-ACTOR_ID_BYTES:] in caller_ids
         )
         counts_by_outcome["unreported"] = Counter(
             task.task_info.func_or_class_name for task in attempts if task.task_id in unreported_ids

@@ -182,6 +182,7 @@ def test_an_actors_unfinished_calls_are_told_apart(tables, count_outcomes, calle
     attempt.state_updates.state_ts_ns.pop(common_pb2.FINISHED, None)
     counts = count_outcomes(attempt.SerializeToString())
     assert (counts["unfinished"], counts["left_by_actors"].get("step", 0)) == ({"step": 1}, count)
+    assert ("step" in counts["made_by_actors"]) == (caller == ACTOR_ID)
 
 
 @pytest.mark.parametrize(

@@ -192,3 +192,20 @@ def test_the_result_decides_on_an_actors_unreported_calls_if_no_fault_reached_th
         replace(faulted, is_untouched=is_untouched)
     )
     assert (results[0].promise, results[0].state) == ("lose no work", state)
+
+
+@pytest.mark.parametrize(
+    ("normal", "failed", "expect", "state"),
+    [
+        pytest.param({"made_by_actors": {"f": 3}}, 1, "", "not shown", id="both runs are cut by a killed actor"),
+        pytest.param({"unfinished": {"f": 2}}, 1, "", "not shown", id="both runs are cut by the driver's exit"),
+        pytest.param({"made_by_actors": {"f": 3}}, 1, "15", "held", id="the result decides"),
+        pytest.param({"made_by_actors": {"f": 3}}, 0, "", "held", id="no call failed"),
+        pytest.param({"made_by_actors": {"g": 3}}, 1, "", "held", id="the driver repeated its call"),
+    ],
+)
+def test_equally_short_records_do_not_show_that_a_failed_call_was_repeated(normal, failed, expect, state):
+    baseline, faulted = run("15", finished={"f": 3}, **normal), run("15", finished={"f": 5}, failed={"f": failed})
+    job = Job("job", ApplicationSources(Path(), (), {}), expected_text=expect)
+    results = JobRunChecker(job, [], baseline, lambda: baseline).evaluate_run(faulted)
+    assert (results[0].promise, results[0].state) == ("lose no work", state)
