@@ -228,6 +228,7 @@ Serve Application: |
 
   - `{{env.NAME}}`, which inserts an environment variable anywhere in a request, or in `environment=`;
   - whatever a placeholder puts into a header such as `Authorization`, `Cookie` or `X-Api-Key`; these headers must use one;
+  - the commands, `env` values and credentials of the cluster's configuration, from 8 characters on, unless a step spells them out;
   - the data columns and answer fields that a request's `secret` lists, separated by commas;
   - columns named like `password`; and in an answer that others use, cookies and fields named like `token`, from 8 characters on.
 

@@ -23,7 +23,7 @@ class MaskedConfiguration:
     """A configuration file's ``text`` without secrets and comments. `mask` hides the same secrets in other text."""
 
     def __init__(self, path: Path) -> None:
-        self._secrets: set[str] = set()
+        self.secrets: set[str] = set()
         try:
             document = yaml.safe_load(path.read_bytes())
         except (OSError, ValueError, yaml.YAMLError) as error:  # its message would quote the file
@@ -33,7 +33,7 @@ class MaskedConfiguration:
 
     def mask(self, text: str) -> str:
         """Hide the secrets of the configuration and of the run."""
-        return mask_secrets(redact(text), self._secrets)
+        return mask_secrets(redact(text), self.secrets)
 
     def _mask_setting(self, key: str, value: object, *, is_private: bool = False) -> object:
         is_private |= key in COMMAND_KEYS
@@ -62,7 +62,7 @@ class MaskedConfiguration:
         assigned = (item for name, item in _ASSIGNMENT_PATTERN.findall(text) if _is_secret(name, item))
         for secret in (text, *assigned):
             if len(secret) >= MIN_SEARCHED_LENGTH and not secret.startswith("/"):  # paths are needed to read a log
-                self._secrets |= list_printed_forms(secret)
+                self.secrets |= list_printed_forms(secret)
         return MASK
 
 
