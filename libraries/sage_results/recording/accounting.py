@@ -12,6 +12,8 @@ REST_OF_RUN_NAME = "Rest Of The Run"
 """The entry for the tests and teardowns that a broken or unfinished run lacks."""
 ROBOT_ERRORS_NAME = "Errors Outside Tests"
 """The entry for errors after which Robot goes on without a file, a row, a setting or a listener."""
+ENTRY_NAMES = frozenset({REST_OF_RUN_NAME, ROBOT_ERRORS_NAME})
+"""The names of the results that stand for no test of a suite."""
 
 
 def describe_missing_rest(reason: str) -> str:

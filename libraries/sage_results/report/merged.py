@@ -12,7 +12,7 @@ from pathlib import Path
 from robot import result
 
 from sage_results.recording.about import collect_run_metadata
-from sage_results.recording.accounting import REST_OF_RUN_NAME, ROBOT_ERRORS_NAME
+from sage_results.recording.accounting import ENTRY_NAMES
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
 from sage_results.recording.recording import Recording
 from sage_results.recording.run import NewerRunError, RecordedTest, Run
@@ -189,7 +189,7 @@ def _build_placeholder_test(test: result.TestCase) -> RecordedTest:
     A test has no events if its suite does not import SageLibrary, or if its process was killed.
     """
     finished = FinishedTest.from_robot_test(test)
-    has_source = test.source and test.name not in {REST_OF_RUN_NAME, ROBOT_ERRORS_NAME}
+    has_source = test.source and test.name not in ENTRY_NAMES
     return RecordedTest(
         *(test.name, finished.suite, finished.outcome, finished.message, Recording(0, finished.seconds), []),
         source=os.path.relpath(test.source) if has_source else "",

@@ -13,6 +13,7 @@ from robot.errors import DataError  # type: ignore[import-untyped]  # it has no 
 from robot.result import Result, TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_results.recording.accounting import (
+    ENTRY_NAMES,
     REST_OF_RUN_NAME,
     ROBOT_ERRORS_NAME,
     add_entry,
@@ -101,7 +102,7 @@ def _add_broken_processes(results: Result, directory: Path) -> None:
 
 def _add_tests(suite: TestSuite, other: TestSuite) -> None:
     """Add the tests of ``other`` to the same place below ``suite``."""
-    entry_names = {test.name for test in suite.tests} & {REST_OF_RUN_NAME, ROBOT_ERRORS_NAME}
+    entry_names = {test.name for test in suite.tests} & ENTRY_NAMES
     suite.tests.extend([test for test in other.tests if test.name not in entry_names])
     for child in list(other.suites):
         if same := next((one for one in suite.suites if one.name == child.name), None):

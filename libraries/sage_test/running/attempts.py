@@ -22,7 +22,12 @@ from robot.rebot import rebot  # type: ignore[import-untyped]  # it has no type 
 from robot.result import Result  # type: ignore[import-untyped]  # it has no type hints
 from robot.result.merger import Merger  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_results.recording.accounting import REST_OF_RUN_NAME, ROBOT_ERRORS_NAME, add_entry, describe_missing_rest
+from sage_results.recording.accounting import (
+    ENTRY_NAMES,
+    REST_OF_RUN_NAME,
+    add_entry,
+    describe_missing_rest,
+)
 from sage_results.recording.invocation import MASK
 from sage_results.recording.row_result import RowResult, read_rows, write_rows
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RUN_FILE_NAME, Run
@@ -137,9 +142,7 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
     for _ in range(max_reruns):
         previous_suite_result = ExecutionResult(directory / OUTPUT_FILE_NAME).suite
         failed_test_names = [
-            test.name
-            for test in previous_suite_result.all_tests
-            if test.failed and test.name not in {REST_OF_RUN_NAME, ROBOT_ERRORS_NAME}
+            test.name for test in previous_suite_result.all_tests if test.failed and test.name not in ENTRY_NAMES
         ]
         if not failed_test_names:
             break

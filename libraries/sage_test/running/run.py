@@ -12,7 +12,12 @@ from pathlib import Path
 import click
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_results.recording.accounting import REST_OF_RUN_NAME, ROBOT_ERRORS_NAME, add_entry, describe_missing_rest
+from sage_results.recording.accounting import (
+    ENTRY_NAMES,
+    REST_OF_RUN_NAME,
+    add_entry,
+    describe_missing_rest,
+)
 from sage_results.report.__main__ import main as verdict
 from sage_results.report.merged import write_parallel_run_report
 from sage_results.report.outputs import (
@@ -54,7 +59,7 @@ def _complete_parallel_results(directory: Path, *, has_ended: bool) -> None:
         return
     if not has_ended:
         add_entry(results.suite, REST_OF_RUN_NAME, describe_missing_rest("pabot did not finish the run"))
-    if any(test.name in {REST_OF_RUN_NAME, ROBOT_ERRORS_NAME} for test in results.suite.tests):
+    if any(test.name in ENTRY_NAMES for test in results.suite.tests):
         save_output(results, directory)
     write_parallel_run_report(directory / OUTPUT_FILE_NAME, list_process_directories(directory))
 
