@@ -6,6 +6,7 @@ import os
 import signal
 from datetime import timedelta
 
+from robot import running
 from robot.api import logger
 from robot.api.deco import keyword
 
@@ -38,7 +39,8 @@ class BackgroundKeywords(Component):
         """Starts ``sage-cluster`` with these arguments in the background, one argument per cell.
 
         Check its result with `Background Operation Should End` and `The Operation Should Succeed`. A failure that no
-        step reads fails the test.
+        step reads fails the test. If the operation outlasts the test and no step reads its output, the test is
+        inconclusive.
 
         | Start Background Operation | scale | add | new-worker |
         """
@@ -127,7 +129,8 @@ class BackgroundKeywords(Component):
 
         | Kill Background Operations |
         """
-        self._operations.kill_all()
+        robot = running.EXECUTION_CONTEXTS.current
+        self._operations.kill_all(is_teardown=bool(robot and robot.in_test_teardown))
 
     def _simulate_crash_leftovers(self, pid: int) -> None:
         """Corrupt the cluster manager's state files to simulate a crash in the middle of an operation.

@@ -10,6 +10,7 @@ from robot.libraries.BuiltIn import BuiltIn
 from robot.utils import ErrorDetails
 
 from sage_cluster import OperationResult
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.checks import KeywordCall, find_keyword_call
 from SageLibrary.blame import make_operation_error, reclassify_if_lab_failed
 from SageLibrary.listeners.checker.dry_run_places import format_location
@@ -59,8 +60,12 @@ class AccountListener:
         """Return the reasons why an ended test must not pass, most severe first."""
         finders, self._context.background_failures = self._context.background_failures, []
         problems = self._pop_unread()
-        if test.passed:
-            problems += [self._make_error(failure, "in the background") for find in finders if (failure := find())]
+        for find_failure in finders if test.passed else ():
+            try:
+                if failure := find_failure():
+                    problems.append(self._make_error(failure, "in the background"))
+            except InconclusiveError as error:
+                self._context.omissions.add(error)
         omissions = self._context.omissions.pop()
         return problems if test.failed else [*problems, *map(localize_error, omissions)]
 

@@ -12,12 +12,14 @@ from pathlib import Path
 from robot.api import logger
 
 from sage_cluster import OperationResult
-from sage_results.recording.verdict import DeadlineError
+from sage_results.recording.verdict import DeadlineError, InconclusiveError
 from sage_results.report.log import render_links
 from SageLibrary.context import Context
 from SageLibrary.steps.commands import parse_operation_result
 from SageLibrary.steps.operations import store_result
 from SageLibrary.waiting import scale_seconds
+
+ENDLESS_COMMAND = "supervise"
 
 
 @dataclass
@@ -33,11 +35,21 @@ class BackgroundOperation:
     progress_path: Path
     is_awaited: bool = False
     is_ended_by_test: bool = False
+    is_ended_by_teardown: bool = False
     expected_texts: list[str] = field(default_factory=list)
     """The texts that steps have found in the output."""
 
     def find_unread_failure(self) -> OperationResult | None:
-        """Return the result if the command has failed by itself, and no step has awaited it or quoted its result."""
+        """Return the result if the command has failed by itself, and no step has awaited it or quoted its result.
+
+        Raises InconclusiveError if the command has outlasted the test's steps, and none of them has read its output.
+        """
+        is_unfinished = self.is_ended_by_teardown or self.process.poll() is None
+        if is_unfinished and not self.expected_texts and ENDLESS_COMMAND not in shlex.split(self.command):
+            raise InconclusiveError(
+                f"'{self.command}' still ran in the background when the test ended, so its result is unknown; "
+                "add 'Background Operation Should End' or 'Interrupt The Background Operation'"
+            )
         if self.is_awaited or self.is_ended_by_test or not self.process.poll():
             return None
         answer = self.result_path.read_text(encoding="utf-8", errors="replace") or self.read_progress_output()
@@ -111,11 +123,11 @@ class BackgroundOperations:
         logger.info(operation.read_progress_output())
         return store_result(self._context, operation.read_result())
 
-    def kill_all(self) -> None:
+    def kill_all(self, *, is_teardown: bool = False) -> None:
         """Kill all operations that are still running."""
         for operation in self._operations:
             if operation.process.poll() is None:
-                operation.is_ended_by_test = True
+                operation.is_ended_by_test, operation.is_ended_by_teardown = True, is_teardown
                 operation.process.kill()
                 operation.process.wait()
                 logger.warn(

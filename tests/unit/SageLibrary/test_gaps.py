@@ -43,6 +43,7 @@ UNREAD = "'start workers' failed (plain.robot:"
 PARALLEL = "Workers Should Have Started In Parallel"
 BACKGROUND = "Start Background Operation    start; "
 ENDED = "Wait Until Keyword Succeeds    1 min    0.1 s    Background Operations Should Have Exited"
+KILL = "Kill Background Operations"
 CASES = {
     "Undeclared": (PANIC, INCONCLUSIVE, "=uml or vagrant; to accept the gap, give the test the tag 'may-skip:kernel-p"),
     "By Fault": (f"[Tags]    May-Skip:Kernel Panic; {PANIC}", SKIPPED, "cannot do 'kernel panic'"),
@@ -84,6 +85,9 @@ CASES = {
         PASSED,
         "",
     ),
+    "Background Cut Off": (f"{BACKGROUND}{CHECK}; [Teardown]    {KILL}", INCONCLUSIVE, "'start' still ran"),
+    "Background Left": (BACKGROUND + CHECK, INCONCLUSIVE, "'start' still ran"),
+    "Background Killed": (f"{BACKGROUND}{KILL}; {CHECK}", PASSED, ""),
     "Background Quoted": (f"{BACKGROUND}{ENDED}; Background Operation Should Print    missing.yaml", PASSED, ""),
 }
 EXITED = """
