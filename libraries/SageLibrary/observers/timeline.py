@@ -18,6 +18,7 @@ from sage_results.recording.recording import (
 )
 from sage_results.recording.work import WorkloadStatistics
 from sage_results.report.lanes import render_timeline
+from SageLibrary.redaction import redact
 
 PLANNED_STOP_STATES = {"stopping", "restarting", "removing", "draining"}
 
@@ -152,6 +153,7 @@ class Timeline:
             limits_by_fault_id,
             self.ray,
             self._workload_statistics,
+            redact,
         )
 
     def render_html_chart(self) -> str:

@@ -15,6 +15,7 @@ from sage_cluster import OperationResult
 from sage_results.recording.verdict import DeadlineError, InconclusiveError
 from sage_results.report.log import render_links
 from SageLibrary.context import Context
+from SageLibrary.redaction import redact
 from SageLibrary.steps.commands import parse_operation_result
 from SageLibrary.steps.operations import store_result
 from SageLibrary.waiting import scale_seconds
@@ -56,6 +57,13 @@ class BackgroundOperation:
         if any(text in answer for text in self.expected_texts):
             return None
         return OperationResult(self.command, error=f"it ended with status {self.process.returncode}: {answer.strip()}")
+
+    def mask_output(self) -> None:
+        """Hide the secrets in both files, which are part of the results."""
+        for path in (self.result_path, self.progress_path):
+            text = path.read_text(encoding="utf-8", errors="replace")
+            if (masked := redact(text)) != text:
+                path.write_text(masked, encoding="utf-8")
 
     def read_progress_output(self) -> str:
         return self.progress_path.read_text(encoding="utf-8", errors="replace")
@@ -101,6 +109,7 @@ class BackgroundOperations:
         self._context.last_result = None  # later checks must not see an earlier operation's result
         self._operations.append(BackgroundOperation(shlex.join(args), process, result_path, progress_path))
         self._context.background_failures.append(self._operations[-1].find_unread_failure)
+        self._context.cleanups.add(self._operations[-1].mask_output)
         linked_files = {"result": f"operations/{result_path.name}", "progress": f"operations/{progress_path.name}"}
         logger.info(render_links(f"process {process.pid}", linked_files), html=True)
 

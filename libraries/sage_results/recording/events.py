@@ -7,6 +7,7 @@ monotonic clock.
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -46,25 +47,33 @@ class ParsedEventFile:
     unreadable_line_count: int = 0
 
 
-def read_events(path: Path) -> ParsedEventFile:
+def read_events(path: Path, mask: Callable[[str], str] = str) -> ParsedEventFile:
     """Read an event file together with its rotated ``.old.jsonl`` file. A missing file has no events.
 
     Unreadable lines are skipped and counted. A line is unreadable if it has no time or event name, or if a killed
-    process left it incomplete.
+    process left it incomplete. ``mask`` hides the secrets in each text, except in the names of events and nodes.
     """
     existing_paths = (file for file in (path.with_suffix(".old.jsonl"), path) if file.exists())
-    return parse_events("\n".join(file.read_text(encoding="utf-8", errors="replace") for file in existing_paths))
+    return parse_events("\n".join(file.read_text(encoding="utf-8", errors="replace") for file in existing_paths), mask)
 
 
-def parse_events(text: str) -> ParsedEventFile:
+def parse_events(text: str, mask: Callable[[str], str] = str) -> ParsedEventFile:
     """Parse the text of an event file."""
     events: list[Event] = []
     unreadable_line_count = 0
+
+    def mask_texts(fields: dict[str, Any]) -> dict[str, Any]:
+        return {
+            key: mask(value) if isinstance(value, str) and key not in {"event", "node"} else value
+            for key, value in fields.items()
+        }
+
+    decoder = json.JSONDecoder(object_hook=mask_texts)
     for line in text.splitlines():
         if not line.strip():
             continue
         try:
-            event_fields = migrate_event(json.loads(line))
+            event_fields = migrate_event(decoder.decode(line))
             timestamp, name = float(event_fields["monotonic"]), str(event_fields["event"])
         except (ValueError, KeyError, TypeError):
             unreadable_line_count += 1

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import MappingProxyType
@@ -148,13 +148,15 @@ def build_recording(
     limits_by_fault_id: Mapping[str, FaultTimeLimits] = MappingProxyType({}),
     ray_observations: Iterable[RayObservation] = (),
     workload_statistics: Iterable[WorkloadStatistics] = (),
+    mask: Callable[[str], str] = str,
 ) -> Recording:
     """Build a `Recording` of the period from ``start_time`` to ``end_time``.
 
     ``journal_path`` is the cluster manager's event file, and ``fault_log_path`` is the lab's event file.
-    ``limits_by_fault_id`` maps each fault's ID to the time limits that the test set for it.
+    ``limits_by_fault_id`` maps each fault's ID to the time limits that the test set for it. ``mask`` hides the
+    secrets that the journal's errors quote.
     """
-    parsed_journal = read_events(journal_path) if journal_path else None
+    parsed_journal = read_events(journal_path, mask) if journal_path else None
     parsed_fault_log = read_events(fault_log_path) if fault_log_path else None
     journal_events = parsed_journal.events if parsed_journal else ()
     faults_in_period = [

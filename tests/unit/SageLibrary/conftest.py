@@ -13,6 +13,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.supervision.process import SupervisorProcess
+from SageLibrary.cleanups import CleanupStack
 from SageLibrary.context import Context
 
 CONFIGURATION = "head: {{host: 127.0.0.1, ssh_port: {port}}}\nssh: {{user: nobody, connect_timeout: 60, retries: 0}}\n"
@@ -37,6 +38,7 @@ def context(tmp_path: Path, silent_port: int) -> Context:
         "is_supervised": True,
         "unread_failures": [],
         "background_failures": [],
+        "cleanups": CleanupStack(),
     }
     lab = SimpleNamespace(config_path=path)
     return cast(
