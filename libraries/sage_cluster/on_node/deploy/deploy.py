@@ -53,7 +53,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
 
     A dry run ends after reporting the missing files. If an error is raised, the current release is unchanged.
     """
-    store = ReleaseStore(spec["sage_home"])
+    store = ReleaseStore(spec["sage_home"], spec.get("log_dir", ""))
     environment = get_import_check_environment(spec, store)
     channel.send({"facts": query_python_info(environment)})
     digests = channel.receive(None)  # The controller may need minutes to build the package.

@@ -32,7 +32,9 @@ from sage_cluster.on_node.deploy.environ import (
     PINS_DIR_NAME,
     PREVIOUS_RELEASE_FILE_NAME,
 )
-from sage_cluster.on_node.deploy.signatures import get_stat_signature
+from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME, get_stat_signature
+from sage_cluster.on_node.deploy.startup import STARTUP_PATH
+from sage_cluster.on_node.deploy.written_files import save_written_files
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.system.processes import get_environ_value, list_all_processes, read_proc_strings
@@ -46,6 +48,7 @@ FORMAT_VERSION = 3
 """The manifest's format version. Repeated from `sage_cli.formats`, which is not sent to nodes."""
 NODE_NAME_FILE = "node"
 """The file in each release that names the node it was deployed to. Several nodes may share a home directory."""
+GENERATED_PATHS = (MANIFEST_FILE_NAME, SIGNATURES_FILE_NAME, PREVIOUS_RELEASE_FILE_NAME, NODE_NAME_FILE, STARTUP_PATH)
 RELEASE_NAME_PATTERN = re.compile(r"[0-9]{4,}-.+")
 BLOB_NAME_PATTERN = re.compile(r"[0-9a-f]{64}")
 PARTIAL_BLOB_NAME_PATTERN = re.compile(r"\.[0-9a-f]{64}")
@@ -62,9 +65,13 @@ class DamagedManifestError(DeployError):
 
 
 class ReleaseStore:
-    """The directory under ``sage_home`` that holds uploaded files and the releases built from them."""
+    """The directory under ``sage_home`` that holds uploaded files and the releases built from them.
 
-    def __init__(self, sage_home: str) -> None:
+    Files that jobs wrote into a release move to ``log_dir`` when the release is deleted.
+    """
+
+    def __init__(self, sage_home: str, log_dir: str = "") -> None:
+        self._log_dir = log_dir or f"{sage_home}/logs"
         self.root = Path(sage_home).expanduser() / DEPLOY_DIR_NAME
         self.blobs_dir = self.root / "blobs"
         self.releases_dir = self.root / "releases"
@@ -247,14 +254,28 @@ class ReleaseStore:
         for _ in range(num_releases_to_keep):
             releases_to_keep.add(release)
             release = self.get_previous_release(release)
-        removed_releases = [name for name in self.list_installed_releases() if name not in releases_to_keep]
-        for name in removed_releases:
-            (self.releases_dir / name / MANIFEST_FILE_NAME).unlink()
-            shutil.rmtree(
-                self.releases_dir / name, ignore_errors=True
-            )  # `remove_incomplete_files` deletes any leftovers
+        unused_releases = [name for name in self.list_installed_releases() if name not in releases_to_keep]
+        removed_releases = [name for name in unused_releases if self.delete_code(self.releases_dir / name)]
         self.drop_unused_blobs()
         return removed_releases
+
+    def delete_code(self, directory: Path) -> bool:
+        """Delete a release or shared dependencies, unless the files that jobs wrote there cannot be saved."""
+        if (directory / MANIFEST_FILE_NAME).is_file():  # no job has run with an incomplete one
+            digest_by_path = {}
+            with suppress(DeployError):
+                digest_by_path = {file[0]: file[1] for file in self.read_manifest(directory.absolute())["files"]}
+
+            def is_deployed(path: str) -> bool:
+                if path in GENERATED_PATHS or os.path.dirname(path) == "bin":  # scripts differ from their uploads
+                    return True
+                return path in digest_by_path and compute_file_sha256(f"{directory}/{path}") == digest_by_path[path]
+
+            if not save_written_files(directory, self._log_dir, is_deployed):
+                return False
+            (directory / MANIFEST_FILE_NAME).unlink()
+        shutil.rmtree(directory, ignore_errors=True)  # `remove_incomplete_files` deletes any leftovers
+        return True
 
     def drop_unused_dependencies(self) -> list[Path]:
         """Remove the shared dependencies that no release links to, and return the directories of the others."""
@@ -266,7 +287,7 @@ class ReleaseStore:
         }
         for directory in directories:
             if directory.resolve() not in used:
-                shutil.rmtree(directory, ignore_errors=True)
+                self.delete_code(directory)
         return [directory for directory in directories if directory.resolve() in used]
 
     def drop_unused_blobs(self) -> None:

@@ -6,6 +6,7 @@ import re
 import zlib
 from base64 import b64encode
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from importlib.resources import files
 from pathlib import Path
@@ -13,10 +14,12 @@ from pathlib import Path
 from sage_cli.waiting import Deadline
 from sage_cluster.config.environment import ANY_ENVIRONMENT_PATTERN
 from sage_cluster.context import ClusterContext
-from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
+from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError, SshError
 from sage_cluster.nodes.container import RUN_BASE64_SCRIPT_COMMAND
 from sage_cluster.nodes.program import ANSWER_PREFIX
 from sage_cluster.nodes.spec import RayNode
+from sage_cluster.on_node.deploy.retired_code import delete_retired_code
+from sage_cluster.on_node.protocol import NodeSpec
 from sage_cluster.provisioning.environments.lock import Platform
 from sage_cluster.ssh.text import escape_control_characters
 
@@ -100,7 +103,12 @@ class NodeEnvironment:
 
         Unused environments are deleted, except for the one named ``previous_environment``.
         """
-        self._run_script_function("activate", previous_environment)
+        if "retired" in self._run_script_function("activate", previous_environment):
+            spec: NodeSpec = {**self._node.spec, "env": {}, "sage_home": self._sage_home}
+            with suppress(NodeError, SshError):  # the next activation tries again
+                self._context.nodes.call(
+                    self._node, delete_retired_code, spec, self._context.config.load().deploy.timeout
+                )
 
     def _stream_packages(self, digest_by_path: Mapping[Path, str]) -> Iterator[bytes]:
         total_bytes, bytes_sent, next_report_deadline = _sum_file_sizes(digest_by_path), 0, Deadline(0)

@@ -102,8 +102,18 @@ activate() {
     fi
     names_in_use=$(cat "$root"/.keep-* && { readlink /proc/[0-9]*/exe 2>/dev/null || true; })
     for candidate in "$root"/python3.*-ray*-?????? "$root"/image-????????????; do
-        case $names_in_use in *"${candidate##*/}"*) ;; *) rm -f "$candidate/.complete" && rm -rf "$candidate" ;; esac
+        case $names_in_use in *"${candidate##*/}"*) ;; *) retire "$candidate" ;; esac
     done
+    for retired in "$root"/.retired-*; do [ ! -d "$retired" ] || answer retired yes; done
+}
+
+# Deletes an environment, but leaves its deployed code to retired_code.py, which can tell the files that jobs wrote.
+retire() {
+    rm -f "$1/.complete"
+    if [ -d "$1/deploy" ]; then
+        retired=$(mktemp -d "$root/.retired-XXXXXX") && mv "$1/deploy" "$retired/" || return 0
+    fi
+    rm -rf "$1"
 }
 
 "$function" "$@"
