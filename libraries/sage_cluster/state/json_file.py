@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import logging
 import os
@@ -13,7 +14,7 @@ from typing import Any, Generic, TypeVar
 
 from sage_cli.formats import FORMAT_VERSION, FORMAT_VERSION_KEY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_cluster.errors import ConfigError, NewerFormatError
-from sage_cluster.state.writing import lock_for_writing, remove_file_durably, write_text_atomically
+from sage_cluster.state.writing import lock_for_writing, overwrite_in_place, remove_file_durably, write_text_atomically
 
 LOCK_TIMEOUT_SECONDS = 10.0
 MAX_FILE_BYTES = 1 << 24
@@ -60,7 +61,8 @@ class JsonFile(Generic[Value]):
     def update(self, transform: Callable[[Value], Value]) -> Value:
         """Apply ``transform`` to the file's content, then store and return the result. Raises ConfigError.
 
-        If the result is empty, the file is removed instead of written. Removing it works even on a full disk.
+        If the result is empty, the file is removed instead of written. That works even on a full disk, and so does
+        the removal of entries.
         """
         with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS, create_directory=False) as resolved_path:
             old_value = self._read_or_move_aside()
@@ -68,9 +70,14 @@ class JsonFile(Generic[Value]):
             if new_value == self._empty_value:
                 remove_file_durably(resolved_path)
             elif new_value != old_value:
-                write_text_atomically(
-                    resolved_path, json.dumps(_with_format_version(new_value), sort_keys=True), private=True
-                )
+                text = json.dumps(_with_format_version(new_value), sort_keys=True)
+                try:
+                    write_text_atomically(resolved_path, text, private=True)
+                except ConfigError as error:
+                    is_disk_full = getattr(error.__cause__, "errno", 0) in (errno.ENOSPC, errno.EDQUOT)
+                    has_fewer_keys = new_value.keys() < old_value.keys()
+                    if not (is_disk_full and has_fewer_keys and overwrite_in_place(resolved_path, text)):
+                        raise
         return new_value
 
     def write_without_lock(self, value: Value) -> None:

@@ -114,6 +114,19 @@ def write_text_atomically(
         raise make_file_error("be written", target, error) from error
 
 
+def overwrite_in_place(target: Path, text: str) -> bool:
+    """Replace a file's content by a text that is no longer, padded with spaces, and return whether that worked.
+
+    This needs no free space, but is not atomic. The caller must hold the file's write lock.
+    """
+    with suppress(OSError), target.open("r+b", buffering=0) as file:
+        content, size = text.encode("utf-8"), os.fstat(file.fileno()).st_size
+        if len(content) <= size and file.write(content.ljust(size)) == size:
+            os.fsync(file.fileno())
+            return True
+    return False
+
+
 def remove_file_durably(target: Path) -> None:
     """Remove the file if it exists, and sync the removal to disk.
 

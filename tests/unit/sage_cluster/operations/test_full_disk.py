@@ -6,6 +6,7 @@ import os
 import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
+from sage_cluster.coordination.membership import Membership
 from sage_cluster.state import writing
 from tests.support.played_nodes import play_nodes
 
@@ -65,3 +66,17 @@ def test_a_stop_works_on_a_full_disk(cluster, nodes, monkeypatch):
 def test_a_restart_with_room_leaves_no_trial_file(cluster, tmp_path):
     assert cluster.restart_cluster().success
     assert not list(tmp_path.glob(".*trial*"))
+
+
+@pytest.mark.parametrize(
+    ("name", "stop"),
+    [
+        ("a", lambda cluster: cluster.workers.stop_workers(names=["a"])),
+        ("head", lambda cluster: cluster.head.stop()),
+    ],
+)
+def test_one_node_stops_on_a_full_disk_and_the_others_stay_supervised(cluster, nodes, monkeypatch, name, stop):
+    fill_disk(monkeypatch)
+    assert stop(cluster).success
+    assert nodes.did == [f"stop {name}"]
+    assert Membership(cluster.config.path).read_wanted_nodes() == {"head", "a", "b"} - {name}
