@@ -20,6 +20,7 @@ TRUNCATION_NOTICE = b"[earlier lines were removed: cluster.log_max_size]\n"
 BLOCK_BYTES = 4096
 JOB_OUTPUT_PREFIX = "job-driver-"
 SERVER_LOG_PATTERN = re.compile(
+    r"(?:\w+-cut\d+-)?"
     r"(raylet|gcs_server|dashboard\w*|runtime_env_agent|log_monitor|monitor|ray_client_server)(\.\d+)?\.(out|err|log)"
 )
 

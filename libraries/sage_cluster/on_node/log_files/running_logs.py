@@ -38,8 +38,11 @@ HEADER_BYTES = 4096
 HEADER_LINE_PATTERN = re.compile(rb"^:(?:job_id|actor_name):.*\n", re.MULTILINE)
 """Matches the lines from which Ray's log monitor learns whose output follows. Without a job, every driver gets it."""
 JOB_IN_NAME_PATTERN = re.compile(r"worker-[0-9a-f]+-(?!f{8})([0-9a-f]{8})-\d+\.")
-FORWARDED_LOG_PATTERN = re.compile(r"(?:worker-cut(?P<cuts>\d+)-)?(?P<name>worker-.*\.(?:out|err))")
-"""Matches a worker's output, which Ray's log monitor forwards, also under the name that it has after some cuts."""
+FORWARDED_LOG_PATTERN = re.compile(
+    r"(?=(?P<kind>worker|raylet|gcs_server))(?:(?P=kind)-cut(?P<cuts>\d+)-)?"
+    r"(?P<name>worker-.*\.(?:out|err)|(?:raylet|gcs_server)(?:\.\d+)?\.err)"
+)
+"""Matches a log that Ray's log monitor forwards, also under the name that it has after some cuts."""
 
 
 def prune_running_logs(log_dir: str, max_bytes: int) -> None:
@@ -105,30 +108,31 @@ def _cut_largest_logs(files: Sequence[LogFile], excess_bytes: int, tail_bytes: i
         with suppress(OSError):
             if not _has_positioned_writer(path):
                 output = FORWARDED_LOG_PATTERN.fullmatch(os.path.basename(path))
-                new_size = _cut_worker_output(path, output, tail_bytes) if output else _cut_to_tail(path, tail_bytes)
+                new_size = _cut_forwarded_log(path, output, tail_bytes) if output else _cut_to_tail(path, tail_bytes)
                 excess_bytes -= size - new_size
 
 
-def _cut_worker_output(path: str, output: re.Match[str], tail_bytes: int) -> int:
-    """Cut a running worker's output so that drivers get its new lines, and no old ones. Return the bytes that remain.
+def _cut_forwarded_log(path: str, output: re.Match[str], tail_bytes: int) -> int:
+    """Cut a running process's log so that drivers get its new lines, and no old ones. Return the bytes that remain.
 
     Ray's log monitor waits until a shortened file has its former size again, but reads an unknown name from the start.
-    So the file gets a new name, in a form that Ray's patterns for workers' logs match. Its last lines move to a name
+    So the file gets a new name, in a form that Ray's patterns for that kind of log match. Its last lines move to a name
     that the monitor ignores. Raises OSError.
     """
     directory, name, cuts = os.path.dirname(path), output["name"], int(output["cuts"] or 0)
+    prefix = f"{output['kind']}-cut"
     header, tail, size = _cut(path, tail_bytes, keeps_tail=False)
     # The old name must never be missing, as the worker asks for its size at each task. With another file there, the
     # monitor lets go of this one, which it would otherwise forward twice.
-    note = f"[cut: the last lines are in {name}.0, and later ones in worker-cut*-{name}]\n".encode()
+    note = f"[cut: the last lines are in {name}.0, and later ones in {prefix}*-{name}]\n".encode()
     note_path = os.path.join(directory, f"{name}.0")
     _write_new_file(note_path, header + note, like=path)
-    os.link(path, os.path.join(directory, f"worker-cut{cuts + 1}-{name}"), follow_symlinks=False)
+    os.link(path, os.path.join(directory, f"{prefix}{cuts + 1}-{name}"), follow_symlinks=False)
     os.replace(note_path, path)
     _write_new_file(note_path, TRUNCATION_NOTICE + tail, like=path)
     if cuts > 1:
         with suppress(FileNotFoundError):
-            os.unlink(os.path.join(directory, f"worker-cut{cuts - 1}-{name}"))
+            os.unlink(os.path.join(directory, f"{prefix}{cuts - 1}-{name}"))
     return size + len(tail)
 
 

@@ -45,8 +45,10 @@ def diagnose_exit(
     if _has_rebooted(record, is_in_image=is_in_image):
         return report("reboot", "the machine has booted since Ray started")
     match = LAST_WORDS_PATTERN.search(_read_log_end(f"{record['log_dir']}/{log_name}"))
-    if not match and (match := _find_own_last_error(f"{record['log_dir']}/{log_name}")):
-        log_name = f"{log_name[:-3]}err"
+    if not match:
+        error_name = _find_error_log(record["log_dir"], log_name)
+        if match := _find_own_last_error(f"{record['log_dir']}/{log_name}", f"{record['log_dir']}/{error_name}"):
+            log_name = error_name
     kind = match.lastgroup if match else None
     free_bytes, total_bytes = get_disk_space(record["log_dir"])
     quote = match[kind].strip()[:MAX_QUOTE_CHARACTERS] if match and kind else ""
@@ -65,9 +67,17 @@ def diagnose_exit(
     return cause
 
 
-def _find_own_last_error(output_path: str) -> re.Match[str] | None:
+def _find_error_log(log_dir: str, output_name: str) -> str:
+    """Return the name of a server's standard error, which changes each time that the log is cut."""
+    name_by_cuts = {0: f"{output_name[:-3]}err"}
+    pattern = re.compile(rf"(?:raylet|gcs_server)-cut(\d+)-{re.escape(name_by_cuts[0])}")
+    with suppress(OSError):
+        name_by_cuts |= {int(match[1]): match[0] for match in map(pattern.fullmatch, os.listdir(log_dir)) if match}
+    return name_by_cuts[max(name_by_cuts)]
+
+
+def _find_own_last_error(output_path: str, error_path: str) -> re.Match[str] | None:
     """Search the standard error beside a server's output. Workers write there too, until they have connected."""
-    error_path = f"{output_path[:-3]}err"
     with suppress(OSError):
         if os.stat(error_path).st_mtime < os.stat(output_path).st_mtime - MAX_LAST_WORDS_AGE_SECONDS:
             return None  # the server wrote on after it

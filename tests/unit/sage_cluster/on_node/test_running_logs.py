@@ -14,6 +14,7 @@ from sage_cluster.on_node.log_files.logs import read_log
 from sage_cluster.on_node.log_files.running_logs import prune_running_logs
 from sage_cluster.on_node.session import session_files
 from sage_cluster.on_node.session.session_files import list_unarchived_log_dirs, remove_sessions, save_logs
+from sage_cluster.on_node.watching.causes import diagnose_exit
 from tests.support.sessions import OTHER_SESSION, SESSION
 
 MIB = 2**20
@@ -224,3 +225,39 @@ def test_ray_s_log_monitor_forwards_each_line_of_a_cut_worker_once(logs, monkeyp
             assert forward() == []
     assert path.exists()  # Ray's worker asks for this file's size at each task
     assert len(list_names(logs)) == 4
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_closed", [False, True], ids=["open", "closed by the monitor"])
+@pytest.mark.parametrize("server", ["raylet", "gcs_server"])
+def test_a_cut_server_s_errors_are_forwarded_once_and_diagnosed(logs, monkeypatch, server, is_closed):
+    from ray._private.log_monitor import LogMonitor  # noqa: PLC0415 - importing Ray is slow
+
+    monkeypatch.setattr(running_logs, "is_disk_filling", lambda _: True)
+    (logs / "old").mkdir(parents=True)
+    batches = []
+    monitor = LogMonitor("127.0.0.1", str(logs), SimpleNamespace(publish_logs=batches.append), lambda _: True)
+
+    def forward():
+        batches.clear()
+        monitor.update_log_filenames()
+        monitor.open_closed_files()
+        while monitor.check_log_files_and_publish_updates():
+            pass
+        return [line for batch in batches for line in batch["lines"] if not line.startswith("[")]
+
+    with (logs / f"{server}.err").open("a") as errors:
+        for cut in range(3):
+            lines = [f"{cut} {number:.<999}" for number in range(3000 - 100 * cut)]
+            print(*lines, sep="\n", file=errors, flush=True)
+            assert forward() == lines
+            assert {batch["pid"] for batch in batches} == {server}
+            if is_closed:
+                monitor._close_all_files()
+            prune_running_logs(str(logs), 2 * MIB)
+            assert sum(file.stat().st_size for file in logs.glob(f"{server}*")) < MIB
+            assert forward() == []
+        print("*** SIGSEGV received", file=errors)
+    record = {"node_id": "a", "log_dir": str(logs), "log_name": "raylet.out", "boot_id": "", "init_start": 0}
+    cause = diagnose_exit(record, server.removesuffix("_server"))
+    assert (cause["cause"], cause["log"]) == ("ray error", f"{server}-cut3-{server}.err")
