@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from itertools import groupby
@@ -23,7 +24,14 @@ _BUILD_OUTPUT_PATTERNS = {
     "dist": ("*.whl", "*.tar.gz", "*.egg", ".gitignore"),
 }
 _TEST_OUTPUT_NAMES = ("try", "explore", "compare", "bisect", "vary", "negative-control", "evidence", "failed-up")
-_ROBOT_OUTPUT_NAMES = ("output.xml", "pabot_results", ".earlier")
+_ROBOT_OUTPUT_PATTERNS = """
+    output.xml output.xml.partial log.html report.html run.html run.json recordings.json history.jsonl last-green.json
+    search.json explored.jsonl found.robot robot.txt trends.db trends.html link-to-config.yaml .earlier attempt-[0-9]*
+    pabot_results baselines evidence failed-up commands configurations operations jobs work wheels wheels-of-work
+    projects
+""".split()  # noqa: SIM905 - a list of words reads best as text
+"""The entries that a run of suites writes into its output directory."""
+MAX_LISTED_PATHS = 20
 
 
 @dataclass(frozen=True, order=True)
@@ -50,12 +58,25 @@ def is_tool_output(root: Path, relative_path: str) -> bool:
 
     A test writes into results/ before it uploads its working directory, and must not be refused for that.
     """
-    top, entry = Path(relative_path).parts[:2]
+    top, entry, *rest = Path(relative_path).parts
     if top != "results":
         return any(fnmatchcase(entry, pattern) for pattern in _BUILD_OUTPUT_PATTERNS.get(top, ()))
-    return entry in _TEST_OUTPUT_NAMES or any(
-        os.path.lexists(root / top / parent / name) for parent in ("", entry) for name in _ROBOT_OUTPUT_NAMES
+    return (
+        entry in _TEST_OUTPUT_NAMES
+        or _is_robot_output(root / top, entry)
+        or (bool(rest) and _is_robot_output(root / top / entry, rest[0]))
     )
+
+
+def _is_robot_output(directory: Path, name: str) -> bool:
+    if not any(fnmatchcase(name, pattern) for pattern in _ROBOT_OUTPUT_PATTERNS):
+        return False
+    if any(os.path.lexists(directory / marker) for marker in ("pabot_results", ".earlier", "output.xml.partial")):
+        return True
+    with suppress(OSError), (directory / "output.xml").open("rb") as file:
+        beginning = file.read(200)
+        return not beginning or b"<robot " in beginning  # it is empty until a running Robot flushes it
+    return False
 
 
 def make_undecided_error(root: Path, paths: Iterable[UndecidedPath]) -> DeploymentError:
@@ -67,7 +88,10 @@ def make_undecided_error(root: Path, paths: Iterable[UndecidedPath]) -> Deployme
         for action, prefix, listed in (("send", "!", sendable), ("omit", "", entries)):
             lines = [f"# To {action} them, add to {escape_path(str(directory / '.rayignore'))}:"]
             for doubt, alike in groupby(listed, lambda path: path.doubt):
-                lines += [f"# {doubt}", *(prefix + entry.line for entry in alike)]
+                patterns = [prefix + entry.line for entry in alike]
+                lines += [f"# {doubt}", *patterns[:MAX_LISTED_PATHS]]
+                if unlisted := patterns[MAX_LISTED_PATHS:]:
+                    lines.append(f"# and {len(unlisted)} more, which the next attempt lists")
             blocks += ["\n".join(lines)] if listed else []
     lines_text = "\n\n".join(blocks)
     return DeploymentError(

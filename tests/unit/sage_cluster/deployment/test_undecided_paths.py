@@ -117,6 +117,29 @@ def test_the_output_of_a_test_run_hides_no_results_of_the_user(tmp_path):
     assert paste_refusal(select, tmp_path, "omit") == ["/results/"]
 
 
+@pytest.mark.parametrize("directory", ["results", "results/monday"])
+@pytest.mark.parametrize("name", ["scores.csv", "run-1/model.bin"])
+def test_a_users_file_beside_robots_output_is_not_omitted(tmp_path, directory, name):
+    output = {"output.xml": '<?xml version="1.0"?>\n<robot generator="Robot">', "log.html": "", "jobs/a.txt": ""}
+    lay_out(tmp_path / directory, output)
+    assert select(tmp_path) == set()
+    lay_out(tmp_path / directory, {name: ""})
+    assert paste_refusal(select, tmp_path, "omit") == ["/results/"]
+
+
+def test_a_users_own_output_xml_is_not_omitted(tmp_path):
+    lay_out(tmp_path, {"results/output.xml": "<scores/>"})
+    assert paste_refusal(select, tmp_path, "omit") == ["/results/"]
+
+
+def test_a_long_refusal_is_cut_and_every_path_gets_its_turn(tmp_path):
+    lay_out(tmp_path, {f"{number}_pass.csv": "" for number in range(25)})
+    with pytest.raises(DeploymentError, match="# and 5 more"):
+        select(tmp_path)
+    assert [len(paste_refusal(select, tmp_path, "send")) for _ in range(2)] == [20, 5]
+    assert len(select(tmp_path)) == 25
+
+
 def test_the_example_applications_are_not_refused():
     directories = [path for path in APPLICATIONS.iterdir() if path.is_dir() and path.name != "__pycache__"]
     assert directories
