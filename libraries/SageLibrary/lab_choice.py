@@ -69,12 +69,7 @@ def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[La
     if find_vagrant_project(name) or (is_lab_complete(name) and not _is_left_over_from_test_run(name)):
         lab = Lab.attach(name)
         _check_provider_and_ray_version(lab, topology)
-        if other_test_run_pid := _read_lab_creator_pid(name):
-            logger.warn(
-                f"the lab {name} belongs to another test run (process {other_test_run_pid}), "
-                "and the two runs will disturb "
-                "each other; set SAGE_LAB to another name for a separate lab"
-            )
+        _refuse_lab_of_another_run(name)
         recover_lab(lab)
         lab.check_ready()
         _check_acceleration(lab)
@@ -174,6 +169,17 @@ def _read_lab_creator_pid(name: str) -> int | None:
         return int((get_lab_directory(name) / _CREATOR_PID_FILE_NAME).read_text(encoding="utf-8"))
     except (OSError, ValueError):
         return None
+
+
+def _refuse_lab_of_another_run(name: str) -> None:
+    """Raise LabError if a run that goes on has built the lab, unless that run has started this one."""
+    pid = _read_lab_creator_pid(name)
+    if pid and not _is_left_over_from_test_run(name) and pid not in {each.pid for each in psutil.Process().parents()}:
+        raise LabError(
+            f"the lab {name} belongs to another test run (process {pid}), whose cluster this run would stop",
+            where="environment",
+            fix="wait for that run, or set SAGE_LAB to another name for a separate lab",
+        )
 
 
 def _is_left_over_from_test_run(name: str) -> bool:

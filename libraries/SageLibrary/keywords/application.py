@@ -13,6 +13,7 @@ from robot.api.deco import keyword
 from sage_cli.sizes import parse_size
 from sage_lab.model import SPARE
 from sage_lab.providers import Machine
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.packages import install_requirements
 from SageLibrary.application.spec.sources import resolve_requirements, split_comma_separated
 from SageLibrary.application.staging import list_cluster_nodes
@@ -167,7 +168,9 @@ class ApplicationKeywords(Component):
         | Metric Should Be | ray_serve_num_http_requests_total{route="/price"} | at least 10 | within=30 s |
         """
         if self.context.warm and self.context.warm.has_reused_serve and str(metric).startswith("ray_serve_"):
-            logger.warn(f"Serve was kept warm, so {metric} may count earlier services too; check it without KEEP_LAB")
+            raise InconclusiveError(
+                f"Serve was kept warm, so {metric} may count earlier services too; check it without KEEP_LAB"
+            )
         find_nodes, cluster = self._make_node_finder(target), self.context.cluster
         token = cluster.head.token() if cluster.config.get("cluster.auth_token_path") else ""
 

@@ -10,7 +10,7 @@ from robot.api.deco import keyword
 
 from SageLibrary.application.services.request_mix import RequestMix, check_rate
 from SageLibrary.application.services.survival import ServedApplication
-from SageLibrary.application.spec.secrets import warn_of_exposed_secrets
+from SageLibrary.application.spec.secrets import check_environment
 from SageLibrary.application.spec.service import Service, validate_upgrade_argument
 from SageLibrary.application.spec.sources import parse_env_assignments
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
@@ -36,7 +36,7 @@ def _build_service(arguments: Mapping[str, Any]) -> tuple[Service, RequestMix]:
 
 
 def _check_service(arguments: Mapping[str, Any]) -> tuple[Service, RequestMix]:
-    warn_of_exposed_secrets(parse_env_assignments(arguments["environment"]))
+    check_environment(parse_env_assignments(arguments["environment"]))
     return _build_service(arguments)
 
 

@@ -13,7 +13,7 @@ from robot.api.deco import keyword
 from sage_lab import LabError
 from sage_lab.faults import FaultNotEffectiveError, kind_of
 from sage_lab.model import SPARE
-from sage_results.recording.verdict import InfraError
+from sage_results.recording.verdict import InconclusiveError, InfraError
 from sage_results.report import trend
 from sage_results.report.log import Row, render_table
 from SageLibrary.keywords.component import Component
@@ -22,7 +22,13 @@ from SageLibrary.steps.health import require_supervisor_pid
 from SageLibrary.steps.members import list_configured_workers
 from SageLibrary.stress.long_manager import ClusterManagerSubprocess
 from SageLibrary.stress.model import Action, Operation
-from SageLibrary.stress.sampling import MetricTrend, compute_metric_trends, get_growth_limits, sample_resource_usage
+from SageLibrary.stress.sampling import (
+    MIN_SAMPLES,
+    MetricTrend,
+    compute_metric_trends,
+    get_growth_limits,
+    sample_resource_usage,
+)
 from SageLibrary.stress.schedule import RandomFault, choose_random_fault
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
@@ -51,6 +57,7 @@ class SoakKeywords(Component):
         usage_samples: list[tuple[float, dict[str, float]]] = []
         log_dir = str(self.context.cluster.config.get("worker.log_dir"))
         table_rows: list[Row] = []
+        effective_count = 0
         with ClusterManagerSubprocess(self.context.lab.config_path) as manager:
             monitored_processes = {
                 "manager": psutil.Process(manager.pid),
@@ -67,7 +74,8 @@ class SoakKeywords(Component):
                     if reason := kind_of(fault.kind).unsupported_reason(self.context.lab):
                         table_rows.append((f"{elapsed:.0f} s", str(fault), "", f"not possible here: {reason}", ""))
                         continue
-                    outcome = self._inject_fault_and_run_operation(fault, manager)
+                    effective_count += self._inject(fault)
+                    outcome = self._run_operation_and_await_recovery(fault, manager)
                     usage_samples.append(
                         (
                             time.monotonic() - start_time,
@@ -100,12 +108,13 @@ class SoakKeywords(Component):
             raise AssertionError(
                 f"in {lasting} with {len(usage_samples)} faults {'; '.join(leak_descriptions)}, should not grow"
             )
+        if effective_count < MIN_SAMPLES:
+            raise InconclusiveError(
+                f"the faults that had an effect were {effective_count}, should be {MIN_SAMPLES} or more: soak longer"
+            )
 
-    def _inject_fault_and_run_operation(self, fault: RandomFault, manager: ClusterManagerSubprocess) -> str:
-        """Inject and remove a fault, run one cluster operation, and wait until all nodes are running.
-
-        Return "succeeded" or "failed", according to the result of the operation.
-        """
+    def _inject(self, fault: RandomFault) -> bool:
+        """Inject and remove a fault, and return whether it had an effect."""
         try:
             with inject_on_nodes(
                 self.context, fault.kind, fault.targets, timedelta(seconds=fault.duration_seconds), {}
@@ -113,8 +122,13 @@ class SoakKeywords(Component):
                 time.sleep(fault.duration_seconds)
         except FaultNotEffectiveError as error:
             logger.warn(f"{fault} had no effect: {error}")
+            return False
         except LabError as error:
             raise InfraError(f"{fault}: {error}") from error
+        return True
+
+    def _run_operation_and_await_recovery(self, fault: RandomFault, manager: ClusterManagerSubprocess) -> str:
+        """Run the operation that follows a fault, wait until all nodes run, and return "succeeded" or "failed"."""
         outcome = manager.run_operation(fault.next_operation)
         if not outcome.success:
             logger.info(f"{fault.next_operation} after {fault}: {outcome.error}")

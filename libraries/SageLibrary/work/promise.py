@@ -6,7 +6,7 @@ import math
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Self
 
@@ -97,8 +97,6 @@ class Promise:
     max_replica_recovery_time: timedelta | None = None
     request_name: str = ""
     """The only request that the requirement is about, if any."""
-    warning: str = field(default="", compare=False)
-    """A likely mistake in the text, which is valid nevertheless."""
     token_limit: tuple[str, timedelta] | None = None
     """The phrase that names a time within each stream, and the limit of that time."""
 
@@ -107,11 +105,9 @@ class Promise:
         """Parse a requirement such as ``stall at most 10 s``. Raises ValueError if the text is not recognised."""
         phrase = normalise_name(text)
         if match := re.fullmatch(rf"(?:({REQUEST_NAME_PATTERN}):? )?{MAX_ANSWER_TIME_PHRASE} (.+)", phrase):
-            limit, name = parse_timedelta(match[2]), match[1] or ""
+            limit, name = _parse_latency(match[2]), match[1] or ""
             phrase = f"{name} {MAX_ANSWER_TIME_PHRASE} {limit.total_seconds():g} s".strip()
-            return cls(
-                phrase, percent=100, max_latency=limit, request_name=name, warning=_warn_of_bare_number(match[2])
-            )
+            return cls(phrase, percent=100, max_latency=limit, request_name=name)
         if match := re.fullmatch(rf"({REQUEST_NAME_PATTERN}): ?(\D.*)", phrase):
             promise, name = cls.parse(match[2]), match[1].strip()
             has_limit = promise.percent or promise.token_limit or promise.max_stall_duration is not None
@@ -129,16 +125,16 @@ class Promise:
         if (match := re.fullmatch(rf"{MIN_ANSWERED_PERCENT_PHRASE} {PERCENT_PATTERN} ?%", phrase)) and float(match[1]):
             return cls(f"{MIN_ANSWERED_PERCENT_PHRASE} {float(match[1]):g} %", percent=float(match[1]))
         if (match := re.fullmatch(rf"p{PERCENT_PATTERN} at most (.+)", phrase)) and float(match[1]):
-            percent, limit = float(match[1]), parse_timedelta(match[2])
+            percent, limit = float(match[1]), _parse_latency(match[2])
             phrase = f"p{percent:g} at most {limit.total_seconds():g} s"
-            return cls(phrase, percent=percent, max_latency=limit, warning=_warn_of_bare_number(match[2]))
+            return cls(phrase, percent=percent, max_latency=limit)
         if match := re.fullmatch(rf"{REPLICA_RECOVERY_PHRASE} (.+)", phrase):
             limit = parse_timedelta(match[1])
             return cls(f"{REPLICA_RECOVERY_PHRASE} {limit.total_seconds():g} s", max_replica_recovery_time=limit)
         if match := re.fullmatch(rf"({streams.FIRST_TOKEN_PHRASE}|{streams.TOKEN_GAP_PHRASE}) (.+)", phrase):
-            limit = parse_timedelta(match[2])
+            limit = _parse_latency(match[2])
             phrase = f"{match[1]} {limit.total_seconds():g} s"
-            return cls(phrase, token_limit=(match[1], limit), warning=_warn_of_bare_number(match[2]))
+            return cls(phrase, token_limit=(match[1], limit))
         example_phrases = [
             *CHECK_BY_PROMISE_PHRASE,
             f"{MAX_STALL_PHRASE} 10 s",
@@ -239,10 +235,11 @@ class Promise:
         return f"{answered_count} of {len(requests)} requests were answered"
 
 
-def _warn_of_bare_number(limit: str) -> str:
-    if not re.fullmatch(r"[\d.]+", limit):
-        return ""
-    return f"the latency limit '{limit}' has no unit, so it means seconds; write '{limit} ms' or '{limit} s'"
+def _parse_latency(limit: str) -> timedelta:
+    """Raises ValueError for a bare number: as seconds, a limit that is meant in milliseconds would always hold."""
+    if re.fullmatch(r"[\d.]+", limit):
+        raise ValueError(f"the latency limit '{limit}' has no unit; write '{limit} ms' or '{limit} s'")
+    return parse_timedelta(limit)
 
 
 def _list_compared_requests(history: History) -> list[Request]:

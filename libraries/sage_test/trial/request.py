@@ -23,7 +23,7 @@ from sage_test.trial.search import RandomFaultSearch
 from sage_test.trial.suite import render_trial_suite
 from SageLibrary.application.services.request_mix import RequestMix
 from SageLibrary.application.spec.job import Job
-from SageLibrary.application.spec.secrets import Secrets, refuse_secret_in
+from SageLibrary.application.spec.secrets import Secrets, refuse_literal_secrets, refuse_secret_in
 from SageLibrary.application.spec.service import Service
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.target import Target
@@ -223,7 +223,8 @@ def _define(application: Application, options: TrialOptions) -> Job | Service:
 
 
 def _check_secrets(definition: Job | Service, variables: Mapping[str, str]) -> None:
-    """Raise ValueError for a secret that is unset, or that would go into the cluster's configuration."""
+    """Raise ValueError for a secret that is literal or unset, or that would go into the cluster's configuration."""
+    refuse_literal_secrets(variables)
     for group in definition.manifest.groups if definition.manifest else ():
         for name in group.ray_variables:
             refuse_secret_in(name, variables.get(name, ""))

@@ -46,7 +46,16 @@ def test_a_lab_without_the_spare_is_used_as_it_is(lab):
     assert lab.built == []
 
 
-def test_the_lab_of_a_run_that_goes_on_is_not_replaced(lab):
+def test_the_lab_of_another_run_is_refused_before_its_cluster_is_stopped(lab, monkeypatch):
+    monkeypatch.setattr(lab_choice, "recover_lab", lab.built.append)
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other:
+        (lab.directory / "built-by-suite").write_text(str(other.pid))
+        with pytest.raises(LabError, match="belongs to another test run"):
+            lab_choice.attach_or_build_lab(WANTED)
+    assert lab.built == []
+
+
+def test_the_lab_of_the_run_that_started_this_one_is_used(lab):
     (lab.directory / "built-by-suite").write_text(str(os.getppid()))
     assert lab_choice.attach_or_build_lab(WANTED) == (lab, False)
 
@@ -79,14 +88,6 @@ def test_a_failure_is_infra_once_the_lab_has_been_removed(lab, monkeypatch):
     shutil.rmtree(lab.directory)
     with pytest.raises(InfraError, match="the lab theirs was removed during the run"):
         library.run_keyword("the_operation_should_succeed", [])
-
-
-@pytest.mark.parametrize("is_shared", [True, False])
-def test_sharing_the_lab_of_another_run_warns(lab, caplog, is_shared):
-    if is_shared:
-        (lab.directory / "built-by-suite").write_text(str(os.getppid()))
-    lab_choice.attach_or_build_lab(WANTED)
-    assert (f"another test run (process {os.getppid()})" in caplog.text) is is_shared
 
 
 @pytest.mark.parametrize("error", [SkipExecution("no spare"), ExecutionFailed("terminated by signal", exit=True)])

@@ -7,12 +7,13 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_lab.expiry import LabClaim
-from sage_results.recording.verdict import InfraError
+from sage_results.recording.verdict import InconclusiveError, InfraError
 from SageLibrary import SageLibrary, warm_lab
 from SageLibrary.application import keeping, leftovers, packages
 from SageLibrary.application.on_node import clear_node
 from SageLibrary.application.services.deployment import digest_serve_settings
 from SageLibrary.context import Context
+from SageLibrary.keywords.application import ApplicationKeywords
 from SageLibrary.lab_recovery import BACKUP_FILE_NAME
 from SageLibrary.steps.operations import ensure_cluster_running
 from SageLibrary.warm_lab import WarmLab, WarmRecord
@@ -171,3 +172,18 @@ def test_new_files_are_deleted_without_following_links(tmp_path):
     (tmp_path / "link").symlink_to("old")
     clear_node.delete_new_entries([str(tmp_path)], [str(tmp_path / "old"), str(tmp_path / "ray/head")])
     assert {path.name for path in tmp_path.rglob("*")} == {"old", "file", "ray", "head"}
+
+
+def test_the_saved_files_of_jobs_are_deleted_and_logs_are_not(tmp_path):
+    for name in ("logs/odd/head/job_files_session_1/job_files_own", "logs/head/session_1", "ray/job_files_session_2"):
+        (tmp_path / name).mkdir(parents=True)
+    clear_node.clear_ray_directory(tmp_path / "ray")
+    clear_node.delete_saved_job_files(tmp_path / "logs")
+    assert [path.name for path in tmp_path.rglob("*session*")] == ["session_1"]
+
+
+@pytest.mark.parametrize(("name", "is_refused"), [("ray_serve_num_http_requests_total", True), ("ray_shop", False)])
+def test_a_metric_that_earlier_services_have_raised_passes_nothing(name, is_refused):
+    keywords = Mock(**{"_make_node_finder.side_effect": LookupError, "context.warm.has_reused_serve": True})
+    with pytest.raises(InconclusiveError if is_refused else LookupError):
+        ApplicationKeywords.metric_should_be(keywords, name, Mock())

@@ -54,13 +54,6 @@ class JobPromise:
 class ApplicationPromise(str):
     """A requirement that a job or a service must meet under a fault."""
 
-    warning: str
-
-    def __new__(cls, promise: str | JobPromise | Promise) -> Self:
-        phrase = super().__new__(cls, promise)
-        phrase.warning = promise.warning if isinstance(promise, Promise) else ""
-        return phrase
-
     @classmethod
     def parse(cls, text: str) -> Self:
         """Parse a requirement for a job or a service. Raises ValueError if the text is not recognised."""

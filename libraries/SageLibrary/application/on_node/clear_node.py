@@ -21,6 +21,7 @@ from typing import Any
 
 APPLICATION_PATH_PATTERN = re.compile(rb"/sage-(application-|driver-|dependencies/)|/working_dir_files/")
 RAY_WORKER_PATTERN = re.compile(rb"ray::|.*/(default|setup)_worker\.py\0", re.DOTALL)
+JOB_FILES_GLOB = "job_files_*"
 KILL_TIMEOUT_SECONDS, POLL_SECONDS = 10.0, 0.02
 PROCESS_LOG_PATTERN = re.compile(r"(?:python-core-)?(?:worker|driver)-.*[-_](\d+)\.(?:out|err|log)")
 
@@ -68,6 +69,8 @@ def clear_ray_directory(directory: Path) -> None:
     """Delete earlier sessions, and the current one's copies of the applications' code and output."""
     session = (directory / "session_latest").resolve()
     stale_paths = [
+        *directory.glob(JOB_FILES_GLOB),
+        *session.glob("artifacts/*"),
         *(path for path in directory.glob("session_2*") if path.name != session.name),
         # Ray would reuse a package that it has named after its content, without checking that it is still there.
         *(path for path in session.glob("runtime_resources/working_dir_files/*") if "_ray_pkg_" not in path.name[:9]),
@@ -82,6 +85,12 @@ def clear_ray_directory(directory: Path) -> None:
         _delete(path)
     for path in (*session.glob("logs/runtime_env*"), *session.glob("logs/serve/*.log")):
         os.truncate(path, 0)
+
+
+def delete_saved_job_files(log_dir: Path) -> None:
+    """Delete what the managers have kept of applications' files, at any depth, since suites vary ``log_dir``."""
+    for path in sorted(log_dir.glob(f"**/{JOB_FILES_GLOB}")):
+        _delete(path)
 
 
 def _delete(path: Path) -> None:
@@ -101,6 +110,7 @@ def main(request: dict[str, Any]) -> None:
     kill_processes(find_processes(APPLICATION_PATH_PATTERN, includes_ray=True))
     delete_new_entries(request["directories"], [*request["keep"], request["ray_directory"]])
     clear_ray_directory(Path(request["ray_directory"]))
+    delete_saved_job_files(Path("~/.sage/logs").expanduser())
 
 
 if __name__ == "__main__":

@@ -23,7 +23,8 @@ _SECRET_NAME_PATTERN = re.compile(
     r"((api|access|secret|private|license|signing|encryption)_?key|token|secret|pass(word|wd|phrase)|_pass|_pwd)$",
     re.IGNORECASE,
 )
-_HARMLESS_VALUE_PATTERN = re.compile(r"|[01]|true|false|\$\w+|\$\{\w+\}", re.IGNORECASE)
+_MODEL_TOKEN_NAME_PATTERN = re.compile(r"(^|_)(bos|eos|pad|unk|sep|cls|mask|stop)_token$", re.IGNORECASE)
+_HARMLESS_VALUE_PATTERN = re.compile(r"\$\w+|\$\{\w+\}", re.IGNORECASE)
 _URL_PASSWORD_PATTERN = re.compile(r"://[^/:@\s]*:([^/\s]+)@")
 
 
@@ -64,18 +65,26 @@ def refuse_secret_in(name: str, text: str) -> None:
         raise ValueError(f"{name} configures the nodes, so it cannot be a secret; write its value itself")
 
 
-def warn_of_exposed_secrets(environment: Mapping[str, str]) -> None:
-    """Warn of each value that looks like a literal secret, or like a mistyped placeholder."""
+def refuse_literal_secrets(environment: Mapping[str, str]) -> None:
+    """Raise ValueError for a value that looks like a secret, and is long enough to be passed as one."""
+    for name, text in environment.items():
+        is_secret_name = _SECRET_NAME_PATTERN.search(name) and not _MODEL_TOKEN_NAME_PATTERN.search(name)
+        for password in [text] if is_secret_name else _URL_PASSWORD_PATTERN.findall(text):
+            is_harmless = names_secret(password) or _HARMLESS_VALUE_PATTERN.fullmatch(password)
+            if len(password.strip()) >= MIN_SECRET_LENGTH and not is_harmless:
+                raise ValueError(
+                    f"{name} looks like a secret, and its value would appear in results and command lines; "
+                    f"export it, and write {name}={{{{env.{name}}}}}"
+                )
+
+
+def check_environment(environment: Mapping[str, str]) -> None:
+    """Raise ValueError for a literal secret, and warn of a mistyped placeholder."""
+    refuse_literal_secrets(environment)
     for name, text in environment.items():
         assignment = f"{name}={{{{env.{name}}}}}"
-        passwords = [text] if _SECRET_NAME_PATTERN.search(name) else _URL_PASSWORD_PATTERN.findall(text)
         if _MISTYPED_PLACEHOLDER_PATTERN.search(_PLACEHOLDER_PATTERN.sub("", text)):
             logger.warn(f"the braces in {name} reach the application as they are; write a secret as {assignment}")
-        elif any(not names_secret(one) and not _HARMLESS_VALUE_PATTERN.fullmatch(one) for one in passwords):
-            logger.warn(
-                f"{name} looks like a secret, and its value is not hidden in the suite, the results or command lines; "
-                f"export it, and write {assignment}"
-            )
 
 
 def _read_secret(source: str, name: str) -> str:

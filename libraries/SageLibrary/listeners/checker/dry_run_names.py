@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 import click
 from robot import running
@@ -65,11 +65,6 @@ def check_names(call: KeywordCall) -> None:
             raise ValueError(f"only a worker can be '{fault}'; target one, or use 'power cut'")
 
 
-def list_value_warnings(values: Iterable[object]) -> list[str]:
-    """Return the warnings that converted arguments carry, such as that of a latency limit without a unit."""
-    return [warning for value in values if (warning := getattr(value, "warning", ""))]
-
-
 class Doubts:
     """Finds what is wrong unless something else provides for it: an unset secret, or a head's fault on a worker."""
 
@@ -85,7 +80,6 @@ class Doubts:
 
     def find(self, call: KeywordCall, requests: RequestMix | None = None) -> Iterator[str]:
         """Yield the warnings for a call. ``requests`` are those of the current service, if they are known."""
-        yield from list_value_warnings(call.args)
         for fault, target in () if self._may_head_have_moved else _pair_faults_with_targets(call):
             if get_traits(fault).place is Place.HEAD_PROCESS and _WORKER_TARGET_PATTERN.fullmatch(target):
                 yield f"'{fault}' hits a process that only the head runs; target the head instead of '{target}'"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from robot import result, running
@@ -15,7 +14,7 @@ from robot.libraries.BuiltIn import BuiltIn
 from SageLibrary.arguments.checks import KeywordCall, find_keyword_call
 from SageLibrary.listeners.checker.dry_run_arguments import describe_argument_names, resolve_arguments
 from SageLibrary.listeners.checker.dry_run_declarations import DeclarationListener
-from SageLibrary.listeners.checker.dry_run_names import Doubts, check_names, list_value_warnings
+from SageLibrary.listeners.checker.dry_run_names import Doubts, check_names
 from SageLibrary.listeners.checker.dry_run_places import ErrorLocationListener, locate, shorten_conversion_error
 from SageLibrary.listeners.checker.dry_run_preview import preview_suite
 from SageLibrary.listeners.checker.dry_run_separators import JoinedArgument, find_joined_argument
@@ -108,14 +107,7 @@ class StepCheckListener(ErrorLocationListener):
             step = self._variables.find_origin(self._step)
             message.message = f"{locate(step)}: {message.message}"
 
-    def check_running_step(self, args: Iterable[object]) -> None:
-        """Warn of doubtful arguments in a real run. Raises ValueError if the step has lost a separator."""
-        self._check_separators()
-        if self._step:
-            for message in list_value_warnings(args):
-                self._warn(self._step, message)
-
-    def _check_separators(self) -> None:
+    def check_separators(self) -> None:
         """Raise ValueError if the current step has lost a separator. Warn instead if its text may be meant."""
         if not (self._step and (joined := self._joined_argument)):
             return
@@ -130,7 +122,7 @@ class StepCheckListener(ErrorLocationListener):
     ) -> None:
         problem, is_read = describe_argument_names(step, keyword, has_step_failed=outcome.failed), False
         try:
-            self._check_separators()
+            self.check_separators()
             if not problem and not outcome.failed:
                 is_read = self._check_values(step, keyword, may_fail=_is_failure_handled(outcome))
         except ValueError as error:

@@ -20,7 +20,7 @@ from SageLibrary.application.jobs.masking import WITHHELD_FILE_CONTENT, mask_con
 from SageLibrary.application.jobs.result_files import ResultContent
 from SageLibrary.application.node_secrets import erase_secrets, render_secrets_script
 from SageLibrary.application.on_node.sage_runtime_env import without_packages
-from SageLibrary.application.spec.secrets import Secrets, warn_of_exposed_secrets
+from SageLibrary.application.spec.secrets import Secrets, check_environment
 from SageLibrary.application.spec.sources import parse_env_assignments
 from SageLibrary.observers.evidence import collect
 
@@ -58,19 +58,24 @@ def test_a_variable_that_the_lab_reads_cannot_be_secret():
         parse_env_assignments("PYTHONPATH={{env.PYTHONPATH}}")
 
 
-@pytest.mark.parametrize(
-    "text", ["API_KEY=7351", "hf_token=7351", "PGPASSWORD=7351", "DB=pg://a:7351@b", "A={{env.B}", "A={{ENV:B}}"]
-)
-def test_an_exposed_secret_gets_a_warning_without_its_value(warnings, text):
-    warn_of_exposed_secrets(parse_env_assignments(text))
+@pytest.mark.parametrize("text", ["API_KEY=7351ab", "hf_token=7351ab", "PGPASSWORD=7351ab", "DB=pg://a:7351ab@b"])
+def test_a_literal_secret_is_refused_without_its_value(text):
+    with pytest.raises(ValueError, match=rf"write {text.partition('=')[0]}=..env") as error:
+        check_environment(parse_env_assignments(text))
+    assert "7351" not in str(error.value)
+
+
+@pytest.mark.parametrize("text", ["A={{env.B}", "A={{ENV:B}}"])
+def test_a_mistyped_placeholder_gets_a_warning(warnings, text):
+    check_environment(parse_env_assignments(text))
     (warning,) = warnings
     assert f"{text.partition('=')[0]}={{{{env." in warning
-    assert "7351" not in warning
 
 
 def test_ordinary_variables_get_no_warning(warnings):
     text = "API_KEY={{env.A}} DB=pg://a:{{env.B}}@c MAX_TOKENS=50 SORT_KEY=id TOKEN= USE_TOKEN=1 T={{environment}}"
-    warn_of_exposed_secrets(parse_env_assignments(text))
+    text += " EOS_TOKEN=endoftext DB_PASSWORD=test HF_TOKEN=$OTHER_NAME"
+    check_environment(parse_env_assignments(text))
     assert not warnings
 
 
