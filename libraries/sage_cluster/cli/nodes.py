@@ -15,7 +15,7 @@ from sage_cluster.cli.call import (
     with_operation_options,
     yes_option,
 )
-from sage_cluster.cli.questions import confirm_stop
+from sage_cluster.cli.questions import confirm_roll, confirm_stop
 
 
 @click.group(cls=Group)
@@ -127,9 +127,12 @@ def worker_stop(call: CliInvocation, names: tuple[str, ...], force: bool, drain:
 @with_operation_options
 def worker_restart(call: CliInvocation, names: tuple[str, ...], rolling: bool, no_check: bool, yes: bool) -> None:
     """Restart all workers, or those named."""
-    confirm_stop(
-        call, f"Restart {', '.join(names) or 'all workers'}, and end what runs there?", yes or rolling, "workers", names
-    )
+    if rolling:
+        confirm_roll(call, yes, names)
+    else:
+        confirm_stop(
+            call, f"Restart {', '.join(names) or 'all workers'}, and end what runs there?", yes, "workers", names
+        )
     run_operation(
         call,
         lambda manager: manager.workers.restart_workers(

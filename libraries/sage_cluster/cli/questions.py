@@ -24,6 +24,29 @@ def confirm_stop(call: CliInvocation, question: str, assume_yes: bool, scope: Sc
     confirm(question, assume_yes)
 
 
+def confirm_roll(call: CliInvocation, assume_yes: bool, names: Sequence[str] = ()) -> None:
+    """Ask as `confirm` does, but only if a roll of these workers, or of all, ends work or may do so."""
+    if not assume_yes and sys.stdin.isatty():
+        losses = _find_losses_of_roll(call, names)
+        for subject, loss in losses.items():
+            click.secho(f"{subject}: {loss}", fg="yellow", err=True)
+        confirm("Restart the workers, and end this work?", not losses)
+
+
+def _find_losses_of_roll(call: CliInvocation, names: Sequence[str]) -> dict[str, str]:
+    from sage_cluster.context import ClusterContext
+    from sage_cluster.steps.losses import find_losses
+    from sage_cluster.steps.roll_guard import RollGuard
+
+    losses: dict[str, str] = {}
+    with closing(ClusterContext.of(call.config_manager)) as context, suppress(SageError):  # the roll reports it
+        context.coordinator.fetch_shared_config()  # another operator may have added workers, or deployed
+        workers = [*names] or [*context.config.load().names_by_place.values()]
+        losses |= find_losses(context, workers, is_rolling=True)
+        losses |= RollGuard(context).find_outages(workers)
+    return losses
+
+
 def _find_losses(call: CliInvocation, scope: Scope, names: Sequence[str]) -> dict[str, str]:
     from sage_cluster.context import ClusterContext
     from sage_cluster.steps.addresses import resolve_nodes_to_remove

@@ -12,6 +12,7 @@ from sage_cluster.on_node.protocol import ServeApplication, ServeApplicationList
 from sage_cluster.provisioning.release_record import Pin, UnfinishedRoll
 from sage_cluster.steps.application_pin import ApplicationPinner
 from sage_cluster.steps.application_watch import STARTING_STATES, ApplicationWatch, is_answering, is_complete
+from sage_cluster.steps.release_mixing import find_mixing
 
 
 class RollGuard:
@@ -44,6 +45,8 @@ class RollGuard:
     def plan(self, names: Collection[str]) -> list[NodeResult]:
         """Return what a roll of these workers would do to each application, and the warnings about it."""
         answer, release = self._watch.query(), self._pinner.find_release_to_pin(names)
+        if errors := find_mixing(self._context, answer, names):
+            return [NodeResult(each.where, False, "checking", error=str(each), error_kind=each.kind) for each in errors]
         results = []
         for name, warnings in self._find_warnings(answer, names):
             steps = [f"move it to the release {release.name}"] if release and name in answer["declared"] else []
@@ -52,8 +55,19 @@ class RollGuard:
                 results.append(NodeResult(f"application {name}", True, "checked", details=details))
         return results
 
+    def find_outages(self, names: Collection[str]) -> dict[str, str]:
+        """Return a sentence for each application that stops answering while a roll of these workers moves it."""
+        if not self._pinner.find_release_to_pin(names):
+            return {}
+        answer = self._watch.query()
+        declared = (each for each in answer["applications"] if each["name"] in answer["declared"])
+        return {f"application {each['name']}": outage for each in declared if (outage := _describe_outage(each))}
+
     def begin(self, names: Collection[str], *, check: bool) -> None:
-        """Note the applications' replicas, give the warnings, and tell Serve to move the declared applications."""
+        """Note the applications' replicas, give the warnings, and tell Serve to move the declared applications.
+
+        Raises MixedReleasesError before any change.
+        """
         unfinished = self._pinner.releases.record.roll
         if unfinished and check:  # the applications may be short of replicas because of that attempt
             self._watch.replicas = dict(unfinished.replicas)
@@ -70,6 +84,8 @@ class RollGuard:
         self.may_have_replicas = bool(known or answer["applications"])
         if starting := {app["name"] for app in answer["applications"] if app["state"] in STARTING_STATES} - known:
             answer["applications"] = ApplicationWatch(self._context).wait(optional=starting) or answer["applications"]
+        for refusal in find_mixing(self._context, answer, names):
+            raise refusal
         self._watch.remember(answer["applications"])
         for _, warnings in self._find_warnings(answer, names):
             for warning in warnings:
@@ -134,7 +150,6 @@ class RollGuard:
     def _find_warnings(self, answer: ServeApplicationList, names: Collection[str]) -> Iterator[tuple[str, list[str]]]:
         record = self._pinner.releases.record
         protected = record.roll.replicas if record.roll else {}
-        changes_release = any(map(record.needs_restart, names))
         is_moving = bool(self._pinner.find_release_to_pin(names))
         for application in answer["applications"]:
             name, state, warnings = application["name"], application["state"], []
@@ -142,12 +157,6 @@ class RollGuard:
                 warnings.append(f"the application {name} is {state} already, so the roll does not wait for it")
             elif name not in protected and not is_complete(application):
                 warnings.append(f"the application {name} is short of replicas; the roll keeps those that it has")
-            if changes_release and name not in answer["declared"]:
-                warnings.append(
-                    f"the application {name} is not declared in work.serve, so it keeps its classes, but its restarted "
-                    "replicas import modules of the new release; declare it, or deploy it again after "
-                    "'sage-cluster restart'"
-                )
             if is_moving and name in answer["declared"]:
                 warnings += _describe_limits_of_move(application)
             yield name, warnings
@@ -161,13 +170,17 @@ class RollGuard:
 def _describe_limits_of_move(application: ServeApplication) -> Iterator[str]:
     """Yield what Serve cannot guarantee when it moves a declared application to another release."""
     name, deployments = application["name"], application["deployments"]
-    if len(deployments) > 1:
-        yield (
-            f"Serve replaces the deployments of {name} side by side, so until it has finished, one request can pass "
-            "through both releases; if they cannot work together, use 'sage-cluster restart' instead"
-        )
+    if outage := _describe_outage(application):
+        yield outage
     if idle := [each["name"] for each in deployments if not each["target"]]:
         yield (
             f"the application {name} has scaled {', '.join(idle)} to zero, so the roll cannot see whether the new "
             "release starts there; send it a request afterwards"
         )
+
+
+def _describe_outage(application: ServeApplication) -> str:
+    """Return a sentence on the deployments with a single replica, on whichever node, or "" if there are none."""
+    name, deployments = application["name"], application["deployments"]
+    single = ", ".join(f"{name}/{each['name']}" for each in deployments if len(each["replicas"]) == 1)
+    return single and f"the move to another release ends the only replica of {single} before its successor runs"

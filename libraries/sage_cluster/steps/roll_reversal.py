@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
@@ -29,6 +29,12 @@ class RollReversal:
             if not running.get(name).matches(self._running.get(name))
             or any(key[0] != WORKER_ENTRY_SECTION or key[1] == name for key in keys)
         ]
+
+    def record_attempted_settings(self, names: Collection[str]) -> None:
+        """Count the settings with which these workers failed to start as changed. Only a start records them."""
+        self._context.coordinator.record_applied_edits(
+            lambda key: key[0] in SECTIONS_AFFECTING_WORKERS or (key[0] == WORKER_ENTRY_SECTION and key[1] in names)
+        )
 
     @contextmanager
     def former_settings(self) -> Iterator[None]:

@@ -17,6 +17,7 @@ from sage_cluster.parallel import run_on_nodes
 from sage_cluster.provisioning.prepare import StartKind
 from sage_cluster.steps.application_watch import WorkNotBackError
 from sage_cluster.steps.losses import find_losses
+from sage_cluster.steps.release_mixing import MixedReleasesError
 from sage_cluster.steps.roll_guard import RollGuard
 from sage_cluster.steps.roll_reversal import RollReversal
 from sage_cluster.steps.worker_steps import WorkerSteps
@@ -24,6 +25,7 @@ from sage_cluster.steps.worker_steps import WorkerSteps
 RESTART_NOT_BEGUN_PHASE = "waiting"
 """The phase that is reported for a worker whose restart never began."""
 WORKER_DOWN_ADVICE = "see to that first, then restart again, or add --no-check"
+FAILED_START_PHASES = ("starting", "joining")
 
 
 class _RequiredWorkerDownError(Exception):
@@ -53,8 +55,9 @@ class RollingRestart:
         ``required_worker_names`` lists the workers that must be up before another worker may be stopped. If one of them
         is down, the remaining workers are not restarted, and their results explain why.
 
-        If a Serve application does not return, the roll is undone. Without ``check``, it goes on if Serve does not say
-        which applications it has. Applications that changed their release or failed have a result too.
+        If a Serve application does not return, or a worker with a new release or new settings, the roll is undone.
+        Without ``check``, it goes on if Serve does not say which applications it has. Applications that changed their
+        release, failed or forbid the roll have a result too.
         """
         try:
             alive_names = {row["node_name"] for row in self._query_alive_nodes()[1]}
@@ -75,6 +78,13 @@ class RollingRestart:
             others = self._guard.finish()
         except _RequiredWorkerDownError as error:
             reason, advice, others = str(error), WORKER_DOWN_ADVICE, []
+            if failed_name := self._put_back_after_failed_start(reversal, results):
+                reason, advice = f"{failed_name} did not return", ""
+        except MixedReleasesError as error:
+            reason, others = (
+                f"{error.where} would mix releases",
+                [NodeResult(error.where, False, "checking", error=str(error), error_kind=error.kind)],
+            )
         except WorkNotBackError as error:
             outcome = self._put_back(reversal, results)
             failure = WorkNotBackError(f"{error.what}\n{outcome}", where=error.where, fix=error.fix)
@@ -112,15 +122,43 @@ class RollingRestart:
         if self._guard.may_have_replicas:
             self._guard.wait(has_added_workers=has_added_workers)
 
-    def _put_back(self, reversal: RollReversal, results: dict[str, NodeResult]) -> str:
-        """Undo the roll's steps in reverse order, update the workers' results, and return a sentence on the outcome."""
-        changed = reversal.select_changed(list(results))
+    def _put_back_after_failed_start(self, reversal: RollReversal, results: dict[str, NodeResult]) -> str:
+        """Undo the roll if a worker that it has changed did not start, or has died since. Return its name, or ""."""
+        try:
+            alive_names = {row["node_name"] for row in self._query_alive_nodes()[1]}
+        except SageError:  # no worker can start without the head, whose repair brings them back
+            return ""
+        failures = {
+            name: each
+            for name, each in results.items()
+            if each.phase in FAILED_START_PHASES or (each.success and name not in alive_names)
+        }
+        if failures:
+            reversal.record_attempted_settings(failures)
+        if not (down_names := reversal.select_changed(list(failures))):
+            return ""
+        outcome = self._put_back(reversal, results, down_names)
+        for name in down_names:
+            cause, now = failures[name].error or f"{name}: Ray ended there after its restart", results[name]
+            error = "\n".join(dict.fromkeys(filter(None, (cause, now.error, outcome))))
+            results[name] = replace(now, success=False, error=error, error_kind=failures[name].error_kind)
+        return down_names[0]
+
+    def _put_back(
+        self, reversal: RollReversal, results: dict[str, NodeResult], down_names: Collection[str] = ()
+    ) -> str:
+        """Undo the roll's steps in reverse order, update the workers' results, and return a sentence on the outcome.
+
+        The workers in ``down_names`` go first, so that no other is taken away beside them.
+        """
+        changed = sorted(reversal.select_changed(list(results)), key=lambda name: name in down_names)
         has_changes = bool(changed) or self._guard.has_moved_applications
         try:
             with reversal.former_settings():
                 while changed:
                     (node,) = get_worker_nodes_by_name(self._context.config.load(), [changed.pop()])
-                    result = self._restart_worker(node, (), partial(reversal.restore_release, node.name, changed))
+                    restore_release = partial(reversal.restore_release, node.name, changed)
+                    result = self._restart_worker(node, (), restore_release, is_down=node.name in down_names)
                     error = result.error or f"{node.name}: it has its former release and settings again"
                     kind = "consequence" if result.success else result.error_kind
                     results[node.name] = replace(
@@ -128,7 +166,8 @@ class RollingRestart:
                     )
                     if not result.success:
                         return f"the roll has stopped, and {node.name} could not be put back"
-                    if not self._guard.is_update_pending:  # otherwise these workers were down, and have no replica
+                    # While an update is pending, these workers were down, and have no replica.
+                    if not self._guard.is_update_pending and set(changed).isdisjoint(down_names):
                         self._guard.wait_for_replicas()
             self._guard.put_back()
         except (NodeError, SshError) as error:
@@ -139,16 +178,27 @@ class RollingRestart:
         return "the roll has stopped and was put back; the former release and settings run"
 
     def _restart_worker(
-        self, node: RayNode, required_worker_names: Collection[str], restore_release: Callable[[], None] | None = None
+        self,
+        node: RayNode,
+        required_worker_names: Collection[str],
+        restore_release: Callable[[], None] | None = None,
+        *,
+        is_down: bool = False,
     ) -> NodeResult:
-        """Restart a worker with the deployed release, or with the one that ``restore_release`` records."""
+        """Restart a worker with the deployed release, or with the one that ``restore_release`` records.
+
+        With ``is_down``, the remains of a failed start are killed instead of drained.
+        """
         start_time = time.monotonic()
         stop_details: Mapping[str, Any] = {}
         try:
             head_address, alive_nodes = self._query_alive_nodes()
             alive_nodes_by_name = {ray_node_info["node_name"]: ray_node_info for ray_node_info in alive_nodes}
             ray_node_info = alive_nodes_by_name.get(node.name)
-            if ray_node_info:
+            if is_down:
+                if not (stop_result := self._worker_steps.stop([node], force=True)[0]).success:
+                    return stop_result
+            elif ray_node_info:
                 down_worker_names = [
                     name for name in required_worker_names if name != node.name and name not in alive_nodes_by_name
                 ]

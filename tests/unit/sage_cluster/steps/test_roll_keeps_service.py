@@ -6,12 +6,19 @@ import pytest
 
 from sage_cluster import ClusterManager
 from sage_cluster.context import ClusterContext
+from sage_cluster.on_node.errors import CannotError
+from sage_cluster.steps.roll_guard import RollGuard
 from sage_cluster.supervision.repair import Repairer
 from sage_cluster.work_manager import WorkManager
+from tests.support import simulated_cluster
 from tests.support.shop import repair
 from tests.support.simulated_serve import ServingShop
 
 OLD, NEW = ("old", "old"), ("new", "new")
+SINGLE_REPLICA = {
+    "target_num_replicas": 1,
+    "replicas": [{"replica_id": "only", "node_id": "head", "state": "RUNNING"}],
+}
 
 
 def start(tmp_path, monkeypatch, **options):
@@ -158,22 +165,58 @@ def test_a_restart_of_workers_mixes_no_releases(shop, rolling, names, answer):
     assert shop.watch() == {answer}
 
 
-def test_an_undeclared_application_is_named_first_and_waited_for(tmp_path, monkeypatch):
+RESTARTS = {
+    "roll": roll,
+    "unchecked roll": lambda shop: roll(shop, check=False),
+    "dry run": lambda shop: roll(shop, dry_run=True),
+    "worker restart": lambda shop: shop.alice.workers.restart_workers(),
+}
+
+
+@pytest.mark.parametrize("command", RESTARTS)
+@pytest.mark.parametrize("is_declared", [True, False], ids=["composed", "undeclared"])
+def test_releases_mix_within_a_request_only_if_the_file_allows_it(tmp_path, monkeypatch, is_declared, command):
+    shop = start(tmp_path, monkeypatch, is_declared=is_declared)
+    shop.other_deployments = {"Prices": SINGLE_REPLICA} if is_declared else {}
+    assert RESTARTS[command](shop).success
+    assert shop.deploy("new").success
+    before = get_node_ids(shop)
+    result = RESTARTS[command](shop)
+    assert not result.success
+    assert all(text in result.message for text in ("application shop", "'sage-cluster restart'", "work.mix_releases"))
+    assert (get_node_ids(shop), shop._pin, shop.watch()) == (before, [], {OLD})
+    shop.alice.config.set("work.mix_releases", True)
+    assert RESTARTS[command](shop).success
+    assert shop.running_code()["b"] == ("old" if command == "dry run" else "new")
+
+
+def test_workers_change_their_release_past_a_silent_serve_only_unchecked(shop):
+    shop.problem = "the dashboard did not answer"
+    assert shop.alice.workers.restart_workers().success
+    assert shop.deploy("new").success
+    assert "Serve did not list its applications" in shop.alice.workers.restart_workers().message
+    assert shop.running_code()["a"] == "old"
+    assert shop.alice.workers.restart_workers(check=False).success
+
+
+def test_a_composed_application_that_keeps_its_release_forbids_no_roll(shop):
+    shop.other_deployments = {"Prices": SINGLE_REPLICA}
+    assert shop.deploy("new").success
+    assert shop.alice.workers.restart_workers(names=["a"], rolling=True).success
+    assert shop.answers == {OLD}
+
+
+def test_an_undeclared_application_is_waited_for(tmp_path, monkeypatch):
     shop = start(tmp_path, monkeypatch, is_declared=False)
-    assert shop.deploy("broken").success
-    assert "shop is not declared" in shop.alice.restart_cluster(rolling=True, dry_run=True).warnings[0]
-    phases = []
-    result = ClusterManager(shop.alice.config, report=lambda _, phase: phases.append(phase)).restart_cluster(
-        rolling=True
-    )
-    assert "shop is not declared" in " ".join(phases[: phases.index("draining")])
-    assert "FileNotFoundError: model.bin" in result.message
+    shop.alice.config.set("work.mix_releases", True)
+    assert "FileNotFoundError: model.bin" in roll(shop, "broken").message
     assert (shop.fewest, shop.watch(), shop.fewest) == (1, {OLD}, 2)
 
 
-@pytest.mark.parametrize("text", ["one request can pass through both releases", "has scaled Rare to zero"])
+@pytest.mark.parametrize("text", ["the only replica of shop/Prices before", "has scaled Rare to zero"])
 def test_the_limits_of_a_move_are_named_before_it_begins(shop, text):
-    shop.other_deployments = {"Rare": {"target_num_replicas": 0, "replicas": [], "message": ""}}
+    shop.other_deployments = {"Rare": {"target_num_replicas": 0, "replicas": []}, "Prices": SINGLE_REPLICA}
+    shop.alice.config.set("work.mix_releases", True)
     assert roll(shop).warnings == []
     assert shop.deploy("new").success
     assert text in str(shop.alice.restart_cluster(rolling=True, dry_run=True).warnings)
@@ -181,6 +224,71 @@ def test_the_limits_of_a_move_are_named_before_it_begins(shop, text):
     cluster = ClusterManager(shop.alice.config, report=lambda _, phase: phases.append(phase))
     assert text in str(cluster.restart_cluster(rolling=True).warnings)
     assert text in " ".join(phases).partition("moving to the release")[0]
+
+
+@pytest.mark.parametrize("is_single", [False, True])
+def test_only_the_move_of_a_single_replica_is_an_outage(shop, is_single):
+    shop.other_deployments = {"Prices": SINGLE_REPLICA} if is_single else {}
+    assert RollGuard(ClusterContext.of(shop.alice.config)).find_outages("ab") == {}
+    assert shop.deploy("new").success
+    assert list(RollGuard(ClusterContext.of(shop.alice.config)).find_outages("ab")) == ["application shop"] * is_single
+
+
+def reject_variable(monkeypatch, name, moment):
+    """Make one raylet fail with the variable BAD: at its start, before it joins, or at Serve's next poll."""
+    start_node, list_applications = simulated_cluster._Node.start, simulated_cluster._Node.list_applications
+
+    def crash(node):
+        if "BAD" in node._rays.get(name, {}).get("env", {}):
+            del node._rays[name]
+
+    def start_or_fail(node, spec):
+        if (spec["name"], moment) == (name, "start") and "BAD" in spec["env"]:
+            raise CannotError("Ray crashed")
+        answer = start_node(node, spec)
+        if moment == "join":
+            crash(node)
+        return answer
+
+    def poll(node, spec):
+        crash(node)
+        return list_applications(node, spec)
+
+    monkeypatch.setattr(simulated_cluster._Node, "start", start_or_fail)
+    monkeypatch.setattr(simulated_cluster._Node, "list_applications", poll)
+
+
+@pytest.mark.parametrize("code", [None, "new"])
+@pytest.mark.parametrize("moment", ["start", "join", "later"])
+@pytest.mark.parametrize("name", "ab")
+def test_a_worker_that_fails_to_start_is_put_back(shop, monkeypatch, name, moment, code):
+    reject_variable(monkeypatch, name, moment)
+    shop.alice.config.set("worker.env", {"BAD": "95"})
+    for _ in range(2):  # the edit stays pending
+        result = roll(shop, code)
+        assert not result.success
+        assert "was put back" in result.message
+        assert ("Ray crashed" in result.message) is (moment == "start")
+        assert (shop.fewest, shop.watch(), shop.fewest) == (1, {OLD}, 2)
+        assert shop.running_code() == dict.fromkeys(["head", "a", "b"], "old")
+        shop.crash(name)
+        assert repair(shop.bob, name) == {}
+        assert not any("BAD" in ray["env"] for ray in shop.raylets().values())
+        shop.watch()
+
+
+def test_settings_with_which_the_workers_start_stay(shop, monkeypatch):
+    reject_variable(monkeypatch, "a", "start")
+    shop.alice.config.set("worker.env", {"GOOD": "1"})
+    assert roll(shop).success
+    assert all("GOOD" in shop.raylets()[name]["env"] for name in "ab")
+
+
+def test_no_other_worker_goes_while_one_cannot_be_put_back(shop):
+    shop.failing.add(("b", ""))
+    result = roll(shop, "new")
+    assert "b could not be put back" in result.message
+    assert (shop.fewest, shop.running()) == (1, {"head", "a"})
 
 
 def test_an_application_that_was_down_is_named_and_does_not_block(shop):
