@@ -58,9 +58,9 @@ Start A Cluster That Serves The Model
     The Service Should Run    first
 
 Declare The Model
-    [Documentation]    The head has no CPU, and so no replica.
+    [Documentation]    The head has no CPU, and so no replica. A drain outlasts the longest request.
     Configure    head.num_cpus    0
-    Configure    cluster.drain_timeout    5
+    Configure    cluster.drain_timeout    8
     # Before Ray 2.56.1, Serve fails with protobuf 7.
     Configure    deploy.requirements    ["ray[serve]", "protobuf<7"]
     Configure    deploy.replaceable    [protobuf]
@@ -92,7 +92,7 @@ Run The Operation
     END
 
 Operation Should Fail No Request
-    [Documentation]    Steady requests and a job's tasks go on during the operation. No answer may mix two releases.
+    [Documentation]    Requests, some of 3 s, and a job's tasks go on meanwhile. No answer may mix two releases.
     [Arguments]    ${release}    ${command}    ${status}    ${version}    @{texts}
     Change The Deployed Release    ${release}
     Start Driver Script    requests_until_told.py

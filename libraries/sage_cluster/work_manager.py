@@ -230,8 +230,6 @@ class WorkManager:
         timed_phase_count = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
         wait_seconds = timed_phase_count * timeout + MAX_PROBATION_FACTOR * probation_seconds
         response = self._nodes.call(head, apply_work, spec, wait_seconds + 2 * config.cluster.answer_timeout)
-        for warning in response.get("warnings", ()):
-            self._context.operations.warn("work", warning)
         return [WorkStatus(**row) for row in response["work"]]
 
 

@@ -1,5 +1,6 @@
 """Send ten requests a second to the head's Serve proxy, and run tasks, until /tmp/job.enough exists.
 
+Every third request takes several seconds, so that each replica has some in flight when its worker is drained.
 The answer is right if no request failed or stalled, no response mixed two releases, and every task had its result.
 Usage: ... GCS_ADDRESS
 """
@@ -16,6 +17,7 @@ from pathlib import Path
 import ray
 
 SLOWDOWN = float(os.environ.get("SAGE_SLOWDOWN", "1"))
+LONG_REQUEST_SECONDS = 3
 ENOUGH = Path("/tmp/job.enough")  # noqa: S108 - on the head
 
 ray.init(address=sys.argv[1], logging_level="ERROR", log_to_driver=False)
@@ -28,10 +30,11 @@ def square(number: int) -> int:
     return number * number
 
 
-def ask() -> str:
+def ask(seconds: int) -> str:
     """The release that answered, or what went wrong."""
     try:
-        built_from, imported = opener.open("http://127.0.0.1:8000/", timeout=5 * SLOWDOWN).read().decode().split("+")
+        response = opener.open(f"http://127.0.0.1:8000/?seconds={seconds}", timeout=seconds + 5 * SLOWDOWN)
+        built_from, imported = response.read().decode().split("+")
     except urllib.error.HTTPError as error:
         return f"wrong: {error} at {time.strftime('%X')}: {error.read(500)!r}"
     except (OSError, ValueError) as error:
@@ -43,7 +46,7 @@ requests, tasks = [], []
 with ThreadPoolExecutor(max_workers=100) as pool:
     print("running", flush=True)
     while not ENOUGH.exists():
-        requests.append(pool.submit(ask))
+        requests.append(pool.submit(ask, 0 if len(requests) % 3 else LONG_REQUEST_SECONDS))
         if len(requests) % 10 == 1:
             tasks.append(square.remote(len(tasks)))
         time.sleep(0.1 * SLOWDOWN)

@@ -116,6 +116,7 @@ def play_nodes(monkeypatch: pytest.MonkeyPatch) -> Nodes:
             "applications": [SERVED_APPLICATION] * any(each["kind"] == "replica" for each in played.work),
             "declared": [],
         },
+        "announce_drain": lambda: {"accepted": True},
         "list_hosted_work": lambda: {"work": [each for each in played.work if each["node"] in played.running]},
     }
     monkeypatch.setattr(

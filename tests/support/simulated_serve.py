@@ -125,7 +125,7 @@ class ServingShop(Shop):
         message = "FileNotFoundError: model.bin" if is_failing else ""
         details = {
             "status": "DEPLOY_FAILED" if self._has_failed else state,
-            "deployed_app_config": pin_application({}, self._pin),
+            "deployed_app_config": pin_application({"import_path": "price:app"}, self._pin),
             "deployments": {"Model": {"target_num_replicas": TARGET, "replicas": replicas, "message": message}},
         }
         details["deployments"] |= self.other_deployments

@@ -77,7 +77,7 @@ def warn_of_losses(context: ClusterContext, nodes: Collection[str]) -> None:
 def describe_drain(context: ClusterContext, node: str, before: Sequence[HostedWork], *, is_drained: bool) -> list[str]:
     """Return the warnings about a node that is about to be stopped after its drain. ``before`` is the earlier work.
 
-    Serve ends its replicas before the drain's deadline, and its proxy keeps the node in use until then.
+    Serve normally ends its replicas before the drain's deadline, and its proxy keeps the node in use until then.
     """
     own = [each for each in before if each["node"] == node]
     replicas = [each for each in own if each["kind"] == "replica"]
@@ -91,6 +91,11 @@ def describe_drain(context: ClusterContext, node: str, before: Sequence[HostedWo
     losses = describe_losses([*work, *replicas] if is_known else work, node, [node])
     if is_drained:
         return [f"its stop ends {losses}"] if losses else []
+    if serving := sorted(
+        {each["name"] for each in answer["work"] if (each["kind"], each["node"]) == ("replica", node)}
+    ):
+        requests = f"the requests that its replicas of {', '.join(serving[:MAX_NAMED])} are serving"
+        losses = f"{losses}, and {requests}" if losses else requests
     kinds = {each["kind"] for each in (*own, *work) if each["node"] == node}
     if is_known and not losses and kinds and kinds <= {"replica", "ray"}:
         return []

@@ -20,11 +20,16 @@ from sage_cluster.nodes.status import (
     select_unknown_nodes,
     try_probe,
 )
+from sage_cluster.on_node.cluster_record.removal import forget_settings
+from sage_cluster.on_node.declared_work.serve_drain import announce_drain
 from sage_cluster.on_node.protocol import (
+    DrainSpec,
+    HostedWork,
     ProbeResponse,
     RayletEndpoint,
     RayletIdentity,
     RayNodeInfo,
+    RemovalSpec,
     RunningRaylet,
     StartResponse,
 )
@@ -262,6 +267,16 @@ class WorkerSteps:
             **self._nodes.stop(node, grace_seconds=self._context.config.load().cluster.stop_timeout),
         }
 
+    def forget_settings(self, node: RayNode) -> None:
+        """Delete the cluster's settings from a worker that is being removed. Raises NodeError or SshError."""
+        from sage_cluster.deployment import package  # noqa: PLC0415 - most commands need no packages
+
+        config_text = package.render_node_config(
+            package.remove_secret_settings(self._context.config.load_as_dict()), node
+        )
+        spec: RemovalSpec = {**node.spec, "env": {}, "config_text": config_text}
+        self._nodes.call(node, forget_settings, spec, spec["answer_timeout"])
+
     def drain_and_stop(
         self, node: RayNode, head_address: str, node_id: str, *, may_have_replicas: bool = True
     ) -> Mapping[str, object]:
@@ -272,12 +287,23 @@ class WorkerSteps:
         config = self._context.config.load()
         timeout = config.cluster.drain_timeout
         work = query_hosted_work(self._context)["work"] if may_have_replicas else []  # the drain ends them
-        self._nodes.drain(get_head_node(config), address=head_address, node_id=node_id, timeout=timeout)
+        self._begin_drain(node.name, node_id, head_address, work)
         is_drained = self._nodes.wait_for_raylet_exit(node, timeout)
         warnings = describe_drain(self._context, node.name, work, is_drained=is_drained)
         self._context.report(node.name, "stopping")
         details = {"drained": is_drained, **self._nodes.stop(node, grace_seconds=config.cluster.stop_timeout)}
         return {**details, "warnings": warnings} if warnings else details
+
+    def _begin_drain(self, name: str, node_id: str, head_address: str, work: Sequence[HostedWork]) -> None:
+        config = self._context.config.load()
+        head, timeout = get_head_node(config), config.cluster.drain_timeout
+        self._nodes.drain(head, address=head_address, node_id=node_id, timeout=timeout)
+        if any((each["kind"], each["node"]) == ("replica", name) for each in work):
+            spec: DrainSpec = {**head.spec, "env": {}, "address": head_address, "node_id": node_id, "timeout": timeout}
+            try:
+                self._nodes.call(head, announce_drain, spec, 2 * config.cluster.answer_timeout)
+            except NodeError as error:  # a drain cannot be withdrawn, so the worker still has to stop
+                self._context.operations.warn(name, f"Serve could not be told of its drain: {error.what}")
 
     def find_unknown_nodes(self) -> tuple[UnknownNode, ...]:
         """Return the nodes that are ALIVE in Ray but not in the configuration.
@@ -296,7 +322,7 @@ class WorkerSteps:
         head, timeout = get_head_node(config), config.cluster.drain_timeout
         head_address = self.probe_running_head()[1]["address"]
         work = query_hosted_work(self._context)["work"]
-        self._nodes.drain(head, address=head_address, node_id=node.node_id, timeout=timeout)
+        self._begin_drain(node.name, node.node_id, head_address, work)
 
         def has_left_cluster() -> bool:
             ray_node_table = self._nodes.fetch_node_table(head, address=head_address)["nodes"]

@@ -30,7 +30,10 @@ class Head(BaseHTTPRequestHandler):
         elif self.command == "PUT":
             ray.options = ray.options or {"http_options": {"port": 8000, **given.get("http_options", {})}}
             ray.applications = {
-                one["name"]: {"status": "DEPLOY_FAILED" if "typo" in one["import_path"] else "RUNNING"}
+                one["name"]: {
+                    "status": "DEPLOY_FAILED" if "typo" in one["import_path"] else "RUNNING",
+                    "deployed_app_config": one,
+                }
                 for one in given["applications"]
             }
         elif self.path.endswith("/stop"):
@@ -82,7 +85,6 @@ def ray(tmp_path, monkeypatch):
                 work.FALLBACK_WORK_ENV_KEY: "null",
             }
             reply = work.apply_work({**spec, "env": env, "timeout": 5, "restores": restores, "probation": probation})
-            server.warnings = reply.get("warnings", [])
             return {row["name"]: row["state"] for row in reply["work"]}
 
         server.apply, server.spec = apply, spec
@@ -244,15 +246,15 @@ def test_an_option_that_serve_would_ignore_needs_a_restart(ray, options, name):
     assert ray.apply(serve={**SERVE, **options}) == {"shop": "RUNNING"}
 
 
-@pytest.mark.parametrize("change", ["nothing", "the head", "the code"])
-def test_a_removed_user_config_is_named_if_its_replicas_run_on(ray, change):
-    application = SERVE["applications"][0]
-    ray.apply(serve={"applications": [{**application, "deployments": [{"name": "Cart", "user_config": {"sale": 1}}]}]})
-    assert ray.warnings == []
-    if change == "the head":
-        replace_head(ray)
-    ray.apply(serve={"applications": [{**application, "import_path": "v2:app"}]} if change == "the code" else SERVE)
-    assert ("shop/Cart keep the removed user_config" in str(ray.warnings)) is (change == "nothing")
+def test_only_the_removal_of_a_user_config_replaces_the_replicas(ray):
+    environments = []  # to Serve, another runtime environment is another version
+    for sale in (None, 1, 2, None, None, 3, None):
+        deployments = [{"name": "Cart", "user_config": {"sale": sale}}] if sale else []
+        application = {**SERVE["applications"][0], "runtime_env": {"env_vars": {"A": "b"}}, "deployments": deployments}
+        ray.apply(serve={"applications": [application]})
+        environments.append(ray.applications["shop"]["deployed_app_config"]["runtime_env"]["env_vars"])
+    assert [environments.index(each) for each in environments] == [0, 0, 0, 3, 3, 3, 6]
+    assert all(each["A"] == "b" for each in environments)
 
 
 def declared(tmp_path, text):

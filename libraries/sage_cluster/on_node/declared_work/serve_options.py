@@ -18,6 +18,7 @@ DEFAULT_SERVE_OPTIONS = {
     "grpc_options.grpc_servicer_functions": [],
 }
 """The values that apply once an option is deleted from a Serve config."""
+RENEWALS_VARIABLE = "_SAGE_RENEWALS"
 
 
 def find_changes_needing_restart(
@@ -46,17 +47,21 @@ def find_changes_needing_restart(
     ]
 
 
-def describe_removed_user_configs(new_config: dict[str, Any], previous_config: dict[str, Any]) -> list[str]:
-    """Return a warning for each deployment whose running replicas keep a ``user_config`` that was removed."""
-    return [
-        f"the running replicas of {new.get('name', 'default')}/{name} keep the removed user_config, unless the code "
-        "has one of its own, while new replicas start without it; set the wanted values, or run "
-        "'sage-cluster restart --rolling'"
-        for new in new_config.get("applications", ())
-        for old in previous_config.get("applications", ())
-        if {**new, "deployments": None} == {**old, "deployments": None}  # another version gets new replicas
-        for name in sorted(_list_configured_deployments(old) - _list_configured_deployments(new))
-    ]
+def renew_for_removed_user_configs(config: dict[str, Any], details_by_name: dict[str, Any]) -> dict[str, Any]:
+    """Return a Serve config in which each application that loses a ``user_config`` is a new version.
+
+    Running replicas would keep the removed values. ``details_by_name`` is Serve's description of its applications.
+    That has the number of earlier renewals, so that an unchanged application stays the same version.
+    """
+    applications = []
+    for new in config.get("applications", ()):
+        old = details_by_name.get(new.get("name", "default"), {}).get("deployed_app_config") or {}
+        renewals = int(((old.get("runtime_env") or {}).get("env_vars") or {}).get(RENEWALS_VARIABLE, 0))
+        renewals += bool(_list_configured_deployments(old) - _list_configured_deployments(new))
+        runtime_env = new.get("runtime_env") or {}
+        environ = {**(runtime_env.get("env_vars") or {}), RENEWALS_VARIABLE: str(renewals)}
+        applications.append({**new, "runtime_env": {**runtime_env, "env_vars": environ}} if renewals else new)
+    return {**config, "applications": applications}
 
 
 def _list_configured_deployments(application: dict[str, Any]) -> set[str]:

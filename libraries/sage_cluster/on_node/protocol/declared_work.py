@@ -145,4 +145,3 @@ class WorkStatusResponse(TypedDict):
     """The status of all jobs and Serve applications that the configuration declares."""
 
     work: FailFastList[WorkStatusRow]
-    warnings: NotRequired[FailFastList[str]]

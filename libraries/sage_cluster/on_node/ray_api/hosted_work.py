@@ -19,7 +19,8 @@ ACTORS_METHOD = "/ray.rpc.ActorInfoGcsService/GetAllActorInfo"
 JOBS_METHOD = "/ray.rpc.JobInfoGcsService/GetAllJobInfo"
 ONLY_ALIVE_ACTORS = encode_field(3, encode_field(3, 2))
 WITHOUT_JOB_DETAILS = encode_field(3, 1) + encode_field(4, 1)
-ACTOR_FIELDS = {"max_restarts": 7, "restarts": 8, "address": 9, "name": 12, "namespace": 19, "class": 23}
+ACTOR_FIELDS = {"address": 9, "name": 12, "namespace": 19, "class": 23}
+RESTART_FIELDS = {"limit": 7, "all": 8, "by_drains": 36}
 JOB_FIELDS = {"id": 1, "is_dead": 2, "config": 6, "address": 12}
 NAMESPACE_FIELD, METADATA_FIELD = 5, 6
 JOB_ACTOR_PREFIX, REPLICA_PREFIX, INTERNAL_PREFIX = "_ray_internal_job_actor_", "SERVE_REPLICA::", "_ray_internal"
@@ -56,8 +57,9 @@ def _describe_actor(actor: ProtobufMessage) -> HostedWork:
     elif name.startswith(REPLICA_PREFIX):
         kind, name = "replica", name.removeprefix(REPLICA_PREFIX).rpartition("#")[0].replace("#", "/")
     else:
-        # No limit is -1, which reads as a huge number.
-        restarts_left = actor.get_integer(ACTOR_FIELDS["max_restarts"]) - actor.get_integer(ACTOR_FIELDS["restarts"])
+        # No limit is -1, which reads as a huge number. Ray does not count a restart that a drain has caused.
+        limit, restarts, by_drains = map(actor.get_integer, RESTART_FIELDS.values())
+        restarts_left = limit - restarts + by_drains
         kind = "ray" if RAY_NAMESPACE_PATTERN.fullmatch(namespace) else "restartable" if restarts_left > 0 else "actor"
         name = name or class_name
     node_id = ProtobufMessage(actor.get_bytes(ACTOR_FIELDS["address"])).get_bytes(1).hex()

@@ -1,10 +1,14 @@
 """Every command that stops a node names the work that ends with it, and nothing else."""
 
+from types import SimpleNamespace
+
 import pytest
+from click.testing import CliRunner
 
 from sage_cluster import ClusterManager, ConfigManager
-from sage_cluster.cli import questions
+from sage_cluster.cli import call, questions
 from sage_cluster.cli.call import CliInvocation
+from sage_cluster.cli.main import main
 from sage_cluster.nodes.agent import RayNodes
 from tests.support.played_nodes import play_nodes
 
@@ -63,9 +67,34 @@ def test_the_work_that_ends_is_named_once(cluster, nodes, command):
 
 
 @pytest.mark.parametrize("command", WORKER_COMMANDS)
-def test_nothing_is_said_when_nothing_is_lost(cluster, nodes, command):
+def test_nothing_is_said_when_nothing_is_lost(cluster, nodes, monkeypatch, command):
     host(nodes, HARMLESS)
+    monkeypatch.setattr(RayNodes, "drain", lambda *_, **__: host(nodes, HARMLESS[1:]))
     assert [each for each in WORKER_COMMANDS[command](cluster).warnings if "its removal" not in each] == []
+
+
+@pytest.mark.parametrize("command", ["worker stop --drain", "restart --rolling", "scale remove"])
+def test_a_replica_that_outlasts_the_drain_is_named(cluster, nodes, command):
+    host(nodes, HARMLESS)
+    assert "the requests that its replicas of shop/Front are serving" in str(WORKER_COMMANDS[command](cluster).warnings)
+
+
+@pytest.mark.parametrize("command", ["restart --rolling", "worker restart --rolling a"])
+@pytest.mark.parametrize(
+    ("work", "is_terminal", "options", "asks"),
+    [(LOST, True, [], True), (LOST, True, ["--yes"], False), (LOST, False, [], False), (HARMLESS, True, [], False)],
+)
+def test_a_roll_asks_at_a_terminal_before_it_ends_work(
+    cluster, nodes, monkeypatch, command, work, is_terminal, options, asks
+):
+    host(nodes, work)
+    for module in (call, questions):
+        monkeypatch.setattr(
+            module, "sys", SimpleNamespace(**vars(module.sys) | {"stdin": SimpleNamespace(isatty=lambda: is_terminal)})
+        )
+    result = CliRunner().invoke(main, ["--config", str(cluster.config.path), *command.split(), *options], input="n\n")
+    assert ("[y/N]" in result.output, "stop a" in nodes.did) == (asks, not asks), result.output
+    assert not asks or NAMES in result.output.partition("[y/N]")[0]
 
 
 def test_a_drain_names_the_actors_that_ray_restarts(cluster, nodes):
