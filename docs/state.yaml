@@ -19,7 +19,7 @@ events:
   paused: The supervisor's process was suspended, as on a sleeping laptop. Unrelated to `sage-cluster pause`.
   configuration refused: The file is invalid; repairs wait until it is corrected.
   watched anew, let go: A node's watch was replaced, or ended because the node is no longer wanted. `stopped_at` is the start of the command that stopped it, in seconds since 1970.
-  observed: A node's [state](architecture.md#the-supervisor) changed.
+  observed: A node's [state](architecture.md#the-supervisor) changed, or it has `stalled`.
   decided, repairing: A repair was chosen, or began. `action` is `start`, `fence` or `dashboard`.
   repaired, repair failed, repair interrupted, kept: >-
     A repair ended; `kept` means that a worker outlived its head's repair. `action` can also be `rejoin`, for the workers
@@ -56,8 +56,10 @@ session:
   <starting.gcs_storage:STORAGE_DIR_NAME>/: the head's GCS tables, with `recovery.keep_workers`
   <session.run_record:RUN_RECORD_FILE>: the raylet's boot, spill directories and the commands of its lesser servers
   <session.sessions:DASHBOARD_COMMAND_FILE>: the command and environment for restarting the dashboard
+  login-ID.json: the node's settings, from `sage-cluster ssh` until its login has read them
 
 cluster:
+  "<cluster_record.member_mark:REMOVED_FILE_NAME>": an empty file on a removed worker, which stores no definition until its next start
   <cluster_record.record:INTENT_FILE_NAME>.json, <cluster_record.record:CLUSTER_DEFINITION_KEY>.json, <cluster_record.record:LEASES_FILE_NAME>.json, lock: a witness's copy of the cluster's record
   <cluster_record.stop_mark:MARKER_FILE_PREFIX>VERSION: the stop mark
   <cluster_record.member_mark:MARKER_FILE_NAME>: marks a worker that an operator has started in this cluster

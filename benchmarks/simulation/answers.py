@@ -33,6 +33,7 @@ class SimulatedCluster:
             "dashboard": lambda _address, _spec: self._build_dashboard_info(),
             "list_hosted_work": lambda _address, _spec: {"work": []},
             "list_applications": lambda _address, _spec: {"applications": [], "declared": []},
+            "forget_settings": lambda _address, _spec: {"changed": True},
             "drain": self._drain_node,
             "exchange": self._handle_state_exchange,
             "await_raylet_end": lambda address, _spec: {"ended": address not in self._raylets_by_address},

@@ -84,7 +84,12 @@ async def _handle_command(cluster: SimulatedCluster, process: asyncssh.SSHServer
     arguments = SHELL_ARGUMENT_PATTERN.findall(process.command or "")
     # Skip the shell's name and the program's source, because shlex is slow to parse that source.
     command_index = arguments.index(shlex.quote(PYTHON_LAUNCHER_SCRIPT)) + 3
-    command, request, nonce = shlex.split(" ".join(arguments[command_index : command_index + 3]))
+    command, prompt, nonce = shlex.split(" ".join(arguments[command_index : command_index + 3]))
+    if prompt:
+        process.stdout.write(f"{prompt}\n".encode())
+    if not (request := (await process.stdin.readline()).partition(b" ")[2]):
+        process.exit(1)  # the client has left
+        return
     address, spec = str(process.get_extra_info("sockname")[0]), json.loads(request)
 
     if command == "watch":

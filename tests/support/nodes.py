@@ -34,6 +34,11 @@ class PipeStream:
         self._rest = b""
         self._announced = 0
 
+    def send(self, text: str) -> None:
+        assert self._process.stdin
+        with suppress(BrokenPipeError):
+            os.write(self._process.stdin.fileno(), text.encode())
+
     def upload(self, data: bytes, _deadline: object, _max_silence: float) -> None:
         assert self._process.stdin
         try:

@@ -23,7 +23,7 @@ from sage_cluster.errors import ConnectTimeoutError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import parse_answer
 from sage_cluster.on_node import main
-from sage_cluster.on_node.cluster_record import member_mark, record, stop_mark
+from sage_cluster.on_node.cluster_record import member_mark, record, removal, stop_mark
 from sage_cluster.on_node.deploy import deploy, export, install, inventory, pins, store
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.errors import CannotError
@@ -258,6 +258,8 @@ class _Node:
     exchange = staticmethod(record.exchange)
     inventory = staticmethod(inventory.inventory)
     link_pinned_release = staticmethod(pins.link_pinned_release)
+
+    forget_settings = staticmethod(removal.forget_settings)
 
     def __init__(self, state, broken, failing):
         self._state, self._rays, self._broken, self._failing = state, state["ray"], broken, failing

@@ -36,6 +36,9 @@ class SimulatedStream(threading.Thread):
         self._has_ended = True
         self._turns.put(error)
 
+    def send(self, _request):
+        """Drop the request, which came with the replaced command line."""
+
     def upload(self, data, *_):
         if not self._has_ended:
             with self._request():
@@ -67,7 +70,7 @@ class SimulatedStream(threading.Thread):
 
 
 REPLACEMENTS = (
-    (session, "build_command_line", lambda _, function, spec, nonce: (function, spec, nonce)),
+    (session, "build_command_line", lambda _, function, spec, nonce, _prompt: (function, spec, nonce)),
     (channel, "_read_stdin", lambda max_bytes, _: threading.current_thread().read_on_node(max_bytes)),
     (channel.Channel, "send", lambda _, message: threading.current_thread().send_from_node(message)),
     (channel.Channel, "send_heartbeats_in_background", nullcontext),

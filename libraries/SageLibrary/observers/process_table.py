@@ -14,8 +14,8 @@ RAY_SNAPSHOT_SCRIPT = """
 echo
 ps -u sage -o args= -ww | grep -F "$0/session_"
 echo
-find "$0" -maxdepth 0 -user sage -perm /022 -printf 'open\\n' 2> /dev/null
-(cd "$0" && ls -d ray_current_cluster *_token *_storage | sed 's/^/file /') 2> /dev/null
+find "$0/." -maxdepth 0 -user sage -perm /022 -printf 'open\\n' 2> /dev/null
+(cd "$0/." && ls -d ray_current_cluster *_token *_storage | sed 's/^/file /') 2> /dev/null
 ls -d "$0"/session_2* 2> /dev/null
 true
 """

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import shlex
 import sys
+from base64 import b64encode
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
 import click
@@ -15,14 +17,20 @@ from sage_cluster.cli.call import CliInvocation, complete_node_name
 if TYPE_CHECKING:
     from sage_cluster.config.schema import SshConfig
     from sage_cluster.nodes.spec import RayNode
+    from sage_cluster.on_node.protocol import LoginSpec
     from sage_cluster.ssh.target import Target
 
 COMMAND_NOT_FOUND_EXIT_STATUS = 127
-LOAD_RAY_ENV_SCRIPT = 'eval "$("$@" 3>&1 >/dev/null 2>&1 </dev/null)"; '
+LOAD_RAY_ENV_SCRIPT = 'eval "$(request=$1; shift; echo "$request" | base64 -d | "$@" 3>&1 >/dev/null 2>&1)"; '
 """Shell code that loads Ray's environment variables by running `export_environ`.
 
 Failures are ignored, so that the user can still log in to a node whose Python or Ray is broken.
 """
+LOCATING_KEYS = (
+    *("role", "name", "cluster", "needs_mark", "temp_dir", "sage_home"),
+    *("environment", "ray_command", "python_path", "conda_env", "answer_timeout"),
+)
+"""The settings that find Ray on a node. Only these are in the command line, since standard input is the user's."""
 RUN_COMMAND_SCRIPT = 'SHLVL=1 exec "${SHELL:-sh}" -c "$0"'
 """Shell code that runs the user's command.
 
@@ -85,7 +93,9 @@ def ssh(call: CliInvocation, node: str, command: tuple[str, ...]) -> None:
     ]
     remote_command = build_remote_command(command)
     ssh_arguments += [] if remote_command or not sys.stdin.isatty() else ["-t"]
-    remote_command = [_wrap_in_ray_environment(call.get_node(node), remote_command)]
+    remote_command = [
+        _wrap_in_ray_environment(call.get_node(node), remote_command, _send_settings(call, call.get_node(node)))
+    ]
     sys.stdout.flush()
     try:
         os.execvp("ssh", ["ssh", *ssh_arguments, "--", target.host, *remote_command])  # noqa: S606 - avoids a shell on purpose
@@ -94,13 +104,30 @@ def ssh(call: CliInvocation, node: str, command: tuple[str, ...]) -> None:
         sys.exit(COMMAND_NOT_FOUND_EXIT_STATUS)
 
 
-def _wrap_in_ray_environment(node: RayNode, remote_command: list[str]) -> str:
+def _send_settings(call: CliInvocation, node: RayNode) -> str:
+    """Leave the node's settings in a private file there if it has ``setup_commands``, and return the file's name."""
+    if not node.spec["setup_commands"]:
+        return ""
+    from sage_cluster.context import ClusterContext
+    from sage_cluster.errors import SageError
+    from sage_cluster.nodes.answers import new_nonce
+    from sage_cluster.on_node.session.shell_environ import store_login_settings
+
+    spec: LoginSpec = {**node.spec, "env": {}, "settings_file": f"login-{new_nonce()}.json"}
+    # The user must be able to log in to a broken node, and `ssh` reports an unreachable one.
+    with closing(ClusterContext.of(call.config_manager)) as context, suppress(SageError):
+        context.nodes.call(node, store_login_settings, spec, spec["answer_timeout"])
+    return spec["settings_file"]
+
+
+def _wrap_in_ray_environment(node: RayNode, remote_command: list[str], settings_file: str) -> str:
     """Return a command line that runs a command, or a login shell, with Ray's environment variables.
 
     The wrapper always uses sh, because the syntax for setting variables differs between shells.
     """
     from sage_cluster.nodes.container import build_container_command
     from sage_cluster.nodes.program import build_command_line
+    from sage_cluster.on_node.private_input import encode_request
     from sage_cluster.on_node.session.authentication import AUTH_DISABLED_ENVIRON
     from sage_cluster.on_node.session.shell_environ import export_environ
 
@@ -114,6 +141,9 @@ def _wrap_in_ray_environment(node: RayNode, remote_command: list[str]) -> str:
     )
     # The whole wrapper runs in the container, not just the function.
     prefix = build_container_command(node.spec, "login") if "container" in node.spec else []
-    spec = {key: value for key, value in node.spec.items() if key != "container"}
+    spec = {key: value for key, value in node.spec.items() if key in LOCATING_KEYS}
+    request = b64encode(encode_request({**spec, "setup_commands": [], "settings_file": settings_file}).encode())
     export_environ_argv = build_command_line(node.spec["pythons"], export_environ, spec, "")
-    return shlex.join([*prefix, "env", *env_assignments, "sh", "-c", *script_and_args, *export_environ_argv])
+    return shlex.join(
+        [*prefix, "env", *env_assignments, "sh", "-c", *script_and_args, request.decode(), *export_environ_argv]
+    )

@@ -10,7 +10,7 @@ import hashlib
 import json
 import zlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from typing import Generic, Self, TypeVar
 
 from sage_cli.waiting import Deadline
@@ -18,10 +18,11 @@ from sage_cluster.deployment.package import Package
 from sage_cluster.deployment.wheel import TRANSFER_CHUNK_BYTES, PackageFile
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
 from sage_cluster.nodes.answers import find_answer, new_nonce, parse_answer, parse_answer_as_type
-from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
+from sage_cluster.nodes.program import ANSWER_PREFIX, PROMPT, build_command_line
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.deploy.deploy import deploy, rollback
 from sage_cluster.on_node.deploy.export import EXPORT_CHUNK_BYTES
+from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.protocol import (
     ControllerDeployMessage,
     DeployMessage,
@@ -160,9 +161,11 @@ class NodeSession(Generic[ResponseT]):
         self._final_response: ResponseT | None = None
         self._node_function = node_function
         self._answer_nonce, self._message_nonce = new_nonce(), new_nonce()
-        spec_with_message_prefix = {**spec, "message_frame": f"{ANSWER_PREFIX}{self._message_nonce}"}
-        argv = build_command_line(node.spec["pythons"], node_function, spec_with_message_prefix, self._answer_nonce)
+        request = {**spec, "env": {}, "message_frame": f"{ANSWER_PREFIX}{self._message_nonce}"}
+        argv = build_command_line(node.spec["pythons"], node_function, request, self._answer_nonce, PROMPT)
         self._stream = pool.start_stream(node.target, argv, ANSWER_PREFIX)
+        with suppress(ConnectionLostError):  # the first read reports why the program has ended
+            self._stream.send(encode_request(request))
         self._send_buffer = bytearray()
         self.bytes_sent = 0
         self.send({"begin": True, "env": node.spec["env"]})

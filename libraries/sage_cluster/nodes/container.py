@@ -40,7 +40,7 @@ FUNCTIONS_WITHOUT_RAY = frozenset(
     {"probe", "probe_repeatedly", "stop", "plan_stop", "read_log", "read_job_output", "list_hosted_work"}
 )
 """The functions that must work although the image or the GPU driver is broken, if need be on the host."""
-HOST_MODULES = (".record", ".inventory", ".supervisor_home", ".authorized_keys")
+HOST_MODULES = (".record", ".inventory", ".supervisor_home", ".authorized_keys", ".removal")
 """The modules that need no Ray. The host's Python, if there is one, runs them faster and without the engine."""
 IDLE_HEARTBEAT: Heartbeat = {
     "running": [],
@@ -86,6 +86,7 @@ def build_container_command(spec: Mapping[str, Any], action: Action) -> list[str
         **directories,
         "working_directory": next((one.value for one in reversed(parsed) if one.name in {"-w", "--workdir"}), ""),
         "keeps_groups": "yes" if any(option.keeps_groups for option in parsed) else "",
+        "is_temp_dir_private": "yes" if "temp_dir" in spec.get("private_dirs", ()) else "",
         "engine": container["engine"],
         "image": container["id"] or container["name"],
         "image_name": container["name"],

@@ -210,6 +210,7 @@ case $action in
         ! is_known_to_run || in_container "$@"
         if host_has_python || ! has_image; then exec "$@"; else in_temporary_container "$@"; fi ;;
     watch)
+        use_raw_input # the request waits in the terminal, which would cut a long line
         until is_running; do
             printf '%s\n' "$idle_heartbeat" && sleep "$heartbeat_interval" || exit
         done

@@ -1,7 +1,7 @@
 """Bundles a function of `sage_cluster.on_node` and its imports into one Python program to run on a node.
 
 The source is passed on the command line. Nothing has to be installed, and a login script that reads standard input
-cannot consume the source.
+cannot consume the source. The function's argument follows on standard input; see `on_node/private_input.py`.
 
 The command line works in every login shell. Its arguments are single-quoted and use only printable ASCII. They avoid
 backslashes, exclamation marks and single quotes, because shells disagree on how to handle those characters.
@@ -24,6 +24,8 @@ from sage_cluster.on_node import main
 ENTRY_MODULE = main.__name__
 ON_NODE_PACKAGE = ENTRY_MODULE.rpartition(".")[0]
 ANSWER_PREFIX = "sage-cluster-answer:"
+PROMPT = f"{ANSWER_PREFIX}ready"
+"""The line with which a program on a stream asks for its request. By then, the login scripts have ended."""
 IMPORT_PATTERN = re.compile(rf"^ *from ({re.escape(ON_NODE_PACKAGE)}[\w.]*) import (\([^)]*\)|.+)$", re.MULTILINE)
 """Matches imports from the on_node package.
 
@@ -49,7 +51,7 @@ class Sources:
 sys.meta_path.insert(0, Sources())
 import {entry}, {command}
 main, command = sys.modules[{entry!r}], getattr(sys.modules[{command!r}], sys.argv[1])
-main.write_prefixed_line(main.handle_json_request(command, sys.argv[2]), {answer!r} + sys.argv[3])
+main.write_prefixed_line(main.handle_stdin_request(command, sys.argv[2]), {answer!r} + sys.argv[3])
 """
 """The source of the loader that runs on the node. It compiles modules on first import, so unused ones cost no time."""
 MIN_PYTHON_VERSION = (3, 9)
@@ -65,29 +67,29 @@ PYTHON_TOO_OLD_TEMPLATE = (
 )
 NO_PYTHON_MESSAGE = "none of these Pythons was found"
 PYTHON_LAUNCHER_SCRIPT = (
-    "program=$1 command=$2 spec=$3 nonce=$4; shift 4; "
+    "program=$1 command=$2 prompt=$3 nonce=$4; shift 4; "
     'for python do case $python in "~/"*) python=$HOME/${python#??};; esac; '
-    'command -v "$python" >/dev/null && exec "$python" -I -S -c "$program" "$command" "$spec" "$nonce"; '
+    'command -v "$python" >/dev/null && exec "$python" -I -S -c "$program" "$command" "$prompt" "$nonce"; '
     f'done; echo "{NO_PYTHON_MESSAGE}: $*" >&2; exit 127'
 )
 """A shell script that runs the bundled program with the first available Python interpreter."""
-JSON_ESCAPES_FOR_SHELL = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
-"""JSON escapes for characters that some shells interpret even in single quotes."""
 
 
 def build_command_line(
-    python_candidates: Sequence[str], node_function: Callable[..., object], spec: Mapping[str, object], nonce: str
+    python_candidates: Sequence[str],
+    node_function: Callable[..., object],
+    spec: Mapping[str, object],
+    nonce: str,
+    prompt: str = "",
 ) -> list[str]:
-    """Build the command line that runs a function of `sage_cluster.on_node` on a node with the argument ``spec``.
+    """Build the command line that runs a function of `sage_cluster.on_node` on a node.
 
     The node uses the first interpreter in ``python_candidates`` that exists. ``nonce`` marks the reply, so that it can
-    be told apart from other output. ``spec["env"]`` is left out, because it may contain secrets.
+    be told apart from other output. The program prints ``prompt``, if there is one, and then reads
+    ``encode_request(spec)`` from standard input.
 
-    If the node has an image, the function runs in its container.
+    ``spec`` only decides here whether the function runs in a container.
     """
-    spec_json = json.dumps({**spec, "env": {}} if "env" in spec else spec)
-    for character, escape_sequence in JSON_ESCAPES_FOR_SHELL.items():
-        spec_json = spec_json.replace(character, escape_sequence)
     return [
         *build_function_prefix(spec, node_function),
         "sh",
@@ -96,7 +98,7 @@ def build_command_line(
         "sh",
         bundle_module_as_program(node_function.__module__),
         node_function.__name__,
-        spec_json,
+        prompt,
         nonce,
         *python_candidates,
     ]
@@ -106,7 +108,7 @@ def build_command_line(
 def bundle_module_as_program(module_name: str) -> str:
     """Build a self-contained Python program that can run any function of the named module.
 
-    The program takes three arguments: the function's name, its input as JSON, and a nonce that tags the reply.
+    The program takes three arguments: the function's name, a prompt for its input, and a nonce that tags the reply.
     """
     source_by_module: dict[str, str] = {}
     for module in (ENTRY_MODULE, module_name):

@@ -1,19 +1,23 @@
-"""Receives a node's environment variables on standard input.
-
-The variables may hold secrets, and every user of the machine could read them on a command line.
-"""
+"""Carries a request to a node on standard input, because every user of a machine can read its command lines."""
 
 from __future__ import annotations
 
 import json
-import sys
+import os
+import select
+from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
 
-ENV_PROMPT_KEY = "env_prompt"
-"""The request key which announces that ``env`` follows on standard input. Its value is an optional prompt."""
-EOF_CHARACTER = "\x04"
-"""The EOF character that the controller sends to unblock login scripts. Surplus ones may reach this program."""
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+STDIN_FD = 0
+EOF_CHARACTERS = b"\x04\0"
+"""The forms in which a terminal delivers a surplus Ctrl-D, which the controller sends to unblock login scripts."""
+HEADER_PREFIX = "request:"
+MAX_SILENCE_SECONDS = 120.0
+"""The limit for a pause within a request. It ends a program whose controller has vanished."""
 
 
 class InputLostError(CannotError):
@@ -23,15 +27,26 @@ class InputLostError(CannotError):
     """
 
 
-def read_env_from_stdin(prompt: str) -> dict[str, str]:
-    """Read environment variables from standard input as one line of JSON.
+def encode_request(spec: Mapping[str, object]) -> str:
+    """Return the line that `read_request` expects. It begins with its length, so that later input stays unread."""
+    text = f"{json.dumps(spec)}\n"
+    return f"{HEADER_PREFIX}{len(text)} {text}"
 
-    ``prompt`` is printed first unless it is empty. Raises InputLostError if no valid line arrives.
-    """
-    if prompt:
-        sys.stdout.write(f"{prompt}\n")
-        sys.stdout.flush()
-    try:
-        return dict(json.loads(sys.stdin.readline().lstrip(EOF_CHARACTER)))
-    except (ValueError, TypeError) as error:
-        raise InputLostError("the variables of env did not arrive: a login script here reads standard input") from error
+
+def read_request() -> str:
+    """Read a request from standard input, and return its JSON. Raises InputLostError unless all of it arrives."""
+    header = b""
+    while (byte := _read(1)) not in (b" ", b""):
+        header += byte.strip(EOF_CHARACTERS)
+    prefix, length = header[: len(HEADER_PREFIX)], header[len(HEADER_PREFIX) :]
+    if prefix == HEADER_PREFIX.encode() and length.isdigit():
+        data = bytearray()
+        while chunk := _read(int(length) - len(data)):
+            data += chunk
+            if len(data) == int(length):
+                return data.decode()
+    raise InputLostError("the request did not arrive: a login script here reads standard input")
+
+
+def _read(max_bytes: int) -> bytes:
+    return os.read(STDIN_FD, max_bytes) if select.select([STDIN_FD], [], [], MAX_SILENCE_SECONDS)[0] else b""

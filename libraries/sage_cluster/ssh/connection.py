@@ -81,7 +81,8 @@ class SshConnection:
         self._persistent_commands = PersistentCommands(
             partial(SshConnection._open_stream, weakref.proxy(self), use_terminal=False)
         )
-        self._needs_terminal = False
+        self.needs_terminal = False
+        """Whether a login script reads standard input, so that streams need a pseudo-terminal."""
 
     @property
     def is_open(self) -> bool:
@@ -211,7 +212,7 @@ class SshConnection:
             returncode, reader.get_text("stdout"), reader.get_text("stderr"), elapsed_seconds, reader.is_truncated
         )
 
-    def query_persistent_command(self, argv: Sequence[str], marker: str) -> str | None:
+    def query_persistent_command(self, argv: Sequence[str], marker: str, first_input: str = "") -> str | None:
         """Request a reply from a long-lived command on the node. Return the output line that contains ``marker``.
 
         Return None if there is no reply (see `PersistentCommands.query_command`) or no SSH session is free. The request
@@ -220,7 +221,7 @@ class SshConnection:
         if not self._session_limiter.acquire(0):
             return None
         try:
-            return self._persistent_commands.query_command(argv, marker)
+            return self._persistent_commands.query_command(argv, marker, first_input)
         except StaleConnectionError:
             self.close()  # Otherwise the next command would also wait for the stale connection.
             return None
@@ -236,10 +237,10 @@ class SshConnection:
 
         Raises ConnectionLostError or CommandTimeoutError.
         """
-        for use_terminal in (True,) if self._needs_terminal else (False, True):
+        for use_terminal in (True,) if self.needs_terminal else (False, True):
             stream = self._open_stream(argv, use_terminal=use_terminal)
             if stream.wait_for_marker(marker, FIRST_OUTPUT_TIMEOUT_SECONDS, CTRL_D if use_terminal else ""):
-                self._needs_terminal = use_terminal
+                self.needs_terminal = use_terminal
                 return stream
             stream.close()
         raise CommandTimeoutError(

@@ -26,16 +26,16 @@ class PersistentCommands:
         self._requested_commands: set[tuple[str, ...]] = set()
         self._is_disabled = False
 
-    def query_command(self, argv: Sequence[str], marker: str) -> str | None:
+    def query_command(self, argv: Sequence[str], marker: str, first_input: str) -> str | None:
         """Request a reply from a long-lived command, and return the output line that contains ``marker``.
 
-        The command must print one reply when it starts, and one for each line of input. The command is not started
-        until the second call with the same ``argv``, because most requests are never repeated.
+        The command must print one reply after ``first_input``, and one for each further line. It is not started
+        until the second call with the same arguments, because most requests are never repeated.
 
         Returns None on the first call, or if the command does not reply. The caller should then run an ordinary SSH
         command instead. Raises StaleConnectionError.
         """
-        command = tuple(argv)
+        command = (*argv, first_input)
         if self._is_disabled or command not in self._requested_commands:
             self._requested_commands.add(command)
             return None
@@ -47,6 +47,7 @@ class PersistentCommands:
                 stream.send("\n")
             else:
                 stream = self._open_stream(argv)
+                stream.send(first_input)
             reply = stream.read_lines(0)[0] if stream.wait_for_marker(marker, REPLY_TIMEOUT_SECONDS, "") else None
         except ConnectionLostError as error:
             if type(error) is StaleConnectionError:  # the caller must reconnect instead of waiting

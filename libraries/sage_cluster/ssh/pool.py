@@ -84,13 +84,17 @@ class SshPool:
         """
         return self._call_with_connection(target, lambda connection: connection.start_stream(argv, marker))
 
-    def query_persistent_command(self, target: Target, argv: Sequence[str], marker: str) -> str | None:
+    def query_persistent_command(
+        self, target: Target, argv: Sequence[str], marker: str, first_input: str = ""
+    ) -> str | None:
         """Request the next reply from a long-lived command on a node. See `SshConnection.query_persistent_command`.
 
         Return None if there is no open connection to the node.
         """
         connection = self._connections.get(target)
-        return connection.query_persistent_command(argv, marker) if connection and connection.is_open else None
+        if not connection or not connection.is_open:
+            return None
+        return connection.query_persistent_command(argv, marker, first_input)
 
     def _call_with_connection(self, target: Target, use_connection: Callable[[SshConnection], ResultT]) -> ResultT:
         connection = self.get_connection(target)

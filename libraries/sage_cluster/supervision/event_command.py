@@ -12,6 +12,7 @@ from contextlib import suppress
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConfigError
+from sage_cluster.on_node.system.private_shell import COMMAND_VARIABLE, RUN_COMMAND_SCRIPT
 from sage_cluster.supervision.alerts import Event
 
 MAX_QUEUED_EVENTS = 1000
@@ -56,8 +57,10 @@ class EventCommandRunner:
         if not settings.on_event:
             return ""
         directory = self._context.config.path.resolve().parent
-        argv = ["sh", "-c", settings.on_event]
-        with subprocess.Popen(argv, cwd=directory, stdin=subprocess.PIPE, start_new_session=True) as self._process:
+        argv, environ = ["sh", "-c", RUN_COMMAND_SCRIPT], {**os.environ, COMMAND_VARIABLE: settings.on_event}
+        with subprocess.Popen(
+            argv, cwd=directory, env=environ, stdin=subprocess.PIPE, start_new_session=True
+        ) as self._process:
             try:
                 self._process.communicate(f"{json.dumps(event)}\n".encode(), timeout=settings.on_event_timeout)
             except subprocess.TimeoutExpired:

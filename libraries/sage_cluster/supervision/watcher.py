@@ -100,7 +100,7 @@ class NodeWatcher:
                 time.monotonic() + self._sshd_check_interval_seconds,
                 False,
             )
-            self._forward_messages(stream)  # the first message has already arrived
+            self._forward_messages(stream)  # the listener hears only of later messages
         except Exception as error:  # noqa: BLE001 - the error is reported, and monitoring restarts
             is_refused = isinstance(error, ConnectionRefusedByHostError)
             connection_status: ConnectionStatus = {**_error_to_connection_status(error), "sshd_refuses": is_refused}

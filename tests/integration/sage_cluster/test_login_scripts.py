@@ -56,8 +56,7 @@ def test_a_login_script_that_takes_all_input_takes_nothing_from_a_conversation(
     node = next(node for node in get_worker_nodes(config) if node.name == worker)
     with SshPool(lambda: config.ssh) as pool:
         stream = ClusterContext.of(pool=pool).nodes.open_watch_stream(node)
-        assert "heartbeat" in next(stream.messages())
-        for _ in range(2):
+        for _ in range(3):
             stream.send("ping\n")
             wait_for(lambda: any("heartbeat" in message for message in stream.messages()), True, 5)
         stream.close()

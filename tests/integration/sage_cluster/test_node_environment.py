@@ -91,7 +91,8 @@ def test_env_and_the_shells_state_reach_ray_and_no_command_line(lab, cluster, lo
             started(cluster)
         finally:
             shell(lab, "worker-1", "touch /tmp/spied && cat >.bashrc", stdin=before)
-    assert '"setup_commands"' in command_lines.result()
+    assert "raylet" in command_lines.result()
+    assert "cd ~/work" not in command_lines.result()
     assert SECRET not in command_lines.result()
     raylet = " ".join(raylet_of(lab, "worker-1").split())
     for shown in (f"KEY={SECRET}", "Max open files 4321 4321", "Umask: 0007", " /home/sage/work "):

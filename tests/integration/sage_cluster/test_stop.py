@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from sage_cluster import ClusterManager, NodeState
 from sage_cluster.nodes.program import bundle_module_as_program
 from sage_cluster.nodes.spec import get_head_node
+from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.ssh.pool import SshPool
 from sage_lab import Lab
 from tests.support.waiting import wait_for
@@ -16,7 +15,8 @@ from tests.support.waiting import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.smoke]
 
 AFTER_ITS_SSHD = (
-    'echo begun; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done; "$@" 2>/dev/null; echo ended >/tmp/late'
+    "echo begun; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done; "
+    '"$@" </tmp/late.request 2>/dev/null; echo ended >/tmp/late'
 )
 
 
@@ -65,9 +65,11 @@ def test_a_stop_that_comes_to_its_turn_when_its_controller_is_gone_stops_nothing
     config = cluster_manager.config.load()
     node = get_head_node(config)
     text = bundle_module_as_program("sage_cluster.on_node.session.stop")
-    late = [node.spec["pythons"][0], "-I", "-S", "/tmp/late.py", "stop", json.dumps({**node.spec, "grace": 5})]
+    late = [node.spec["pythons"][0], "-I", "-S", "/tmp/late.py", "stop", "", ""]
+    request = encode_request({**node.spec, "grace": 5})
     with SshPool(lambda: config.ssh) as pool:
         pool.run(node.target, ["sh", "-c", "cat > /tmp/late.py"], timeout=10, stdin=text)
+        pool.run(node.target, ["sh", "-c", "cat > /tmp/late.request"], timeout=10, stdin=request)
         pool.get_connection(node.target).start_stream(["sh", "-c", AFTER_ITS_SSHD, "late", *late], "begun")
     wait_for(lambda: lab.run("head", ["cat", "/tmp/late"]).stdout, "ended\n", 20)
     assert cluster_manager.head.status().session == session != ""

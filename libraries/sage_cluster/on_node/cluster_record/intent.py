@@ -95,7 +95,7 @@ def parse_entries(content: object) -> VersionedEntries:
 def pack_entries(entries: Mapping[str, VersionedEntry]) -> str:
     """Encode ``entries`` as compressed JSON in base64.
 
-    Compression lets the entries of a thousand nodes fit on a command line.
+    Compression lets the entries of a thousand nodes travel with every request.
     """
     return binascii.b2a_base64(zlib.compress(json.dumps(entries).encode()), newline=False).decode()
 

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
 
 MARKER_FILE_NAME = "member"
+REMOVED_FILE_NAME = "removed"
+"""The empty file that keeps a removed worker from storing the cluster's definition."""
 
 
 class NotAMemberError(CannotError):
@@ -36,6 +38,7 @@ def write_member_marker(spec: NodeSpec) -> None:
             {**spec, "cluster": spec.get("next_cluster") or spec["cluster"]}
         )
         os.close(os.open(f"{directory}/{MARKER_FILE_NAME}", os.O_WRONLY | os.O_CREAT, 0o600))
+        os.unlink(f"{directory}/{REMOVED_FILE_NAME}")
 
 
 def check_membership(spec: NodeSpec) -> None:

@@ -14,7 +14,7 @@ import os
 import time
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.cluster_record import cluster_files, intent, stop_mark
+from sage_cluster.on_node.cluster_record import cluster_files, intent, member_mark, stop_mark
 from sage_cluster.on_node.deploy.environ import get_deploy_dir
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.session.sessions import find_session_processes
@@ -65,7 +65,7 @@ def _merge_request(spec: StateSyncSpec) -> SharedStateRecord:
     try:
         with open(f"{cluster_files.make_cluster_data_dir(spec)}/lock", "a") as lock_file:
             fcntl.flock(lock_file, fcntl.LOCK_EX)
-            if received_definition:
+            if received_definition and not _is_removed_worker(spec):
                 cluster_files.write_json(
                     spec,
                     CLUSTER_DEFINITION_KEY,
@@ -90,6 +90,11 @@ def _merge_request(spec: StateSyncSpec) -> SharedStateRecord:
             "problem": problem,
         }
     return {**record, "outcome": lease_outcome, "missed_stop": _is_head_running_despite_stop(spec, merged_entries)}
+
+
+def _is_removed_worker(spec: NodeSpec) -> bool:
+    marker_path = f"{cluster_files.get_cluster_data_dir(spec)}/{member_mark.REMOVED_FILE_NAME}"
+    return os.path.exists(marker_path) and spec["role"] == "worker"
 
 
 def read_shared_state(spec: NodeSpec) -> SharedStateRecord | None:

@@ -7,6 +7,7 @@ from sage_cluster.on_node.protocol.cluster_record import LeaseHolder as LeaseHol
 from sage_cluster.on_node.protocol.cluster_record import LeaseRequest as LeaseRequest
 from sage_cluster.on_node.protocol.cluster_record import LeaseState as LeaseState
 from sage_cluster.on_node.protocol.cluster_record import LockHolder as LockHolder
+from sage_cluster.on_node.protocol.cluster_record import RemovalSpec as RemovalSpec
 from sage_cluster.on_node.protocol.cluster_record import SharedStateRecord as SharedStateRecord
 from sage_cluster.on_node.protocol.cluster_record import StateSyncSpec as StateSyncSpec
 from sage_cluster.on_node.protocol.common import MAX_RESPONSE_DICT_KEYS as MAX_RESPONSE_DICT_KEYS
@@ -73,6 +74,7 @@ from sage_cluster.on_node.protocol.starting import HostedWork as HostedWork
 from sage_cluster.on_node.protocol.starting import HostedWorkList as HostedWorkList
 from sage_cluster.on_node.protocol.starting import ImageCheckResponse as ImageCheckResponse
 from sage_cluster.on_node.protocol.starting import KillResponse as KillResponse
+from sage_cluster.on_node.protocol.starting import LoginSpec as LoginSpec
 from sage_cluster.on_node.protocol.starting import RayletEndpoint as RayletEndpoint
 from sage_cluster.on_node.protocol.starting import RayletExitResponse as RayletExitResponse
 from sage_cluster.on_node.protocol.starting import RayNodeListResponse as RayNodeListResponse

@@ -68,6 +68,12 @@ class LeaseState(TypedDict):
     note: str
 
 
+class RemovalSpec(NodeSpec):
+    """A request to forget the cluster's settings. ``config_text`` replaces the configuration in the node's releases."""
+
+    config_text: str
+
+
 class StateSyncSpec(NodeSpec):
     """A request to synchronise the cluster's shared state between the controller and a node.
 

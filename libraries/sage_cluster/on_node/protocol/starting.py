@@ -78,6 +78,12 @@ class StartSpec(NodeSpec):
     is_repair: NotRequired[bool]
 
 
+class LoginSpec(NodeSpec):
+    """A request for a login. ``settings_file`` names the state file with all the node's settings, or is empty."""
+
+    settings_file: str
+
+
 class StopSpec(NodeSpec):
     """A stop request, with ``grace`` seconds between SIGTERM and SIGKILL."""
 
@@ -178,6 +184,7 @@ class StopPlan(TypedDict):
     """The result of a dry run of stopping a node. ``ends`` gives the role and pid of each process to be stopped."""
 
     ends: FailFastList[str]
+    keeps_job_files_in: NotRequired[str]
 
 
 class EnvironResponse(TypedDict):

@@ -67,8 +67,9 @@ def link_and_lock_session_dir(head_temp_dir: str, spec: StartSpec, deadline: flo
         yield
         return
     session_dir = os.path.join(head_temp_dir, spec["session"])
+    is_private = "head_temp_dir" in spec.get("private_dirs", ())
     with _wrap_temp_dir_errors(head_temp_dir):
-        preflight.create_temp_dir(head_temp_dir)
+        preflight.create_temp_dir(head_temp_dir, is_private=is_private)
         create_session_symlinks(spec["temp_dir"], session_dir)
         descriptor = os.open(session_dir, os.O_RDONLY)
     try:
@@ -77,7 +78,7 @@ def link_and_lock_session_dir(head_temp_dir: str, spec: StartSpec, deadline: flo
     finally:
         os.close(descriptor)
         with suppress(OSError):
-            preflight.restrict_directory_permissions(head_temp_dir)
+            preflight.restrict_directory_permissions(head_temp_dir, is_private=is_private)
 
 
 def _try_lock(descriptor: int) -> bool:

@@ -13,6 +13,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.system.private_shell import COMMAND_VARIABLE, RUN_COMMAND_SCRIPT
 from sage_cluster.on_node.timeouts import describe_query_error
 
 if TYPE_CHECKING:
@@ -52,16 +53,18 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
     if "SAGE_CLUSTER_USER" in os.environ:
         script = _build_path_restoring_script(os.environ.get("PATH", "")) + script
     argv = (
-        ["bash", "-lc", script, "setup", *commands]
+        ["bash", "-lc", f"{RUN_COMMAND_SCRIPT}; {script}", "setup"]
         if has_user_commands
         else [os.environ.get("SHELL") or "sh", "-lc", PRINT_ENVIRON_SCRIPT]
     )
+    command_environ = {COMMAND_VARIABLE: shlex.join(["set", "--", *commands])} if has_user_commands else {}
     timed_out = False
     # Use files, not pipes: a background program from a login script would keep a pipe open.
     with open_scratch_file() as stdout_file, open_scratch_file() as stderr_file:
         try:
             result = subprocess.run(
                 argv,
+                env={**os.environ, **command_environ},
                 stdin=subprocess.DEVNULL,
                 stdout=stdout_file,
                 stderr=stderr_file,

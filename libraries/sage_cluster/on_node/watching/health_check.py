@@ -17,6 +17,7 @@ from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.starting.ray_arguments import get_resource_amount
 from sage_cluster.on_node.system.file_tail import read_tail
 from sage_cluster.on_node.system.login_shell import EnvironmentNotFoundError, open_scratch_file
+from sage_cluster.on_node.system.private_shell import COMMAND_VARIABLE, RUN_COMMAND_SCRIPT
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -65,10 +66,11 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
         *environment.activate,
         shutil.which("bash") or "sh",
         "-c",
-        health_check_settings["command"],
+        RUN_COMMAND_SCRIPT,
     ]
     release_environ = build_release_environ(spec["sage_home"], environ, spec.get("release"))
-    problem, output = _run_command(argv, environ | release_environ, deadline)
+    environ |= {**release_environ, COMMAND_VARIABLE: health_check_settings["command"]}
+    problem, output = _run_command(argv, environ, deadline)
     return problem and _format_failure(f"the health check {problem}", output)
 
 

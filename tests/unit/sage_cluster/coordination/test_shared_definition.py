@@ -187,6 +187,27 @@ def test_a_conflict_blocks_a_restart_but_no_stop(cluster, alice, bob):
     assert cluster.running() == set()
 
 
+def test_a_removed_worker_keeps_no_variable_until_it_is_added_again(cluster, alice, bob, tmp_path):
+    def list_holders():
+        homes = cluster.directory / "homes"
+        files = [path for path in homes.rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()]
+        return {path.relative_to(homes).parts[0] for path in files}
+
+    edit(alice, "worker.env.KEY", "hunter2")
+    edit(alice, "deploy.project", str(make_wheel(tmp_path / "wheel", {"shop.py": b""}, name="shop")))
+    succeed(alice.deploy_cluster())
+    succeed(alice.restart_cluster())
+    assert list((cluster.directory / "homes/a").rglob("releases/*/config.yaml"))
+    assert list_holders() == {"head", "a", "b"}
+    succeed(alice.scale_cluster("remove", "a"))
+    succeed(bob.start_cluster())
+    assert list_holders() == {"head", "b"}
+    succeed(alice.scale_cluster("remove", "b"))
+    succeed(alice.scale_cluster("add", "a"))
+    succeed(alice.start_cluster())
+    assert list_holders() == {"head", "a"}
+
+
 def test_secrets_are_only_in_private_files(cluster, alice, bob):
     edit(alice, "worker.env.KEY", "hunter2")
     shown = [succeed(alice.restart_cluster()), bob.status_cluster(), succeed(bob.restart_cluster())]

@@ -147,7 +147,7 @@ def test_errors_of_the_system_are_reported_in_words(monkeypatch: pytest.MonkeyPa
     def full(_spec: dict[str, Any], _talk: object) -> dict[str, Any]:
         raise OSError(errno.ENOSPC, "No space left on device", "/x")
 
-    answer = json.loads(main.handle_json_request(inject_channel(full), '{"message_frame": "", "temp_dir": ""}'))
+    answer = main.handle_request(inject_channel(full), {"message_frame": "", "temp_dir": ""})
     assert "the disk is full (/x)" in answer["problem"]
 
 

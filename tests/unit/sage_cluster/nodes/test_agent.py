@@ -22,13 +22,15 @@ from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_node, get_worker_nodes
 from sage_cluster.on_node import protocol
 from sage_cluster.on_node.declared_work.serve_applications import list_applications, pin_applications
+from sage_cluster.on_node.declared_work.serve_drain import announce_drain
 from sage_cluster.on_node.declared_work.work_packages import store_package_chunk
 from sage_cluster.on_node.deploy.deploy import deploy, rollback
 from sage_cluster.on_node.deploy.export import export
 from sage_cluster.on_node.deploy.inventory import inventory
 from sage_cluster.on_node.deploy.pins import link_pinned_release
 from sage_cluster.on_node.log_files import logs
-from sage_cluster.on_node.main import handle_json_request, handle_request
+from sage_cluster.on_node.main import handle_request
+from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.ray_api import ray_view
 from sage_cluster.on_node.ray_api.hosted_work import list_hosted_work
 from sage_cluster.on_node.session import stop as on_stop
@@ -66,6 +68,7 @@ COMMANDS = [
     link_pinned_release,
     list_applications,
     list_hosted_work,
+    announce_drain,
     pin_applications,
 ]
 
@@ -80,8 +83,12 @@ def node_at(temp_dir: Path | str) -> RayNode:
 NODE = node_at("/none")
 
 
-TOLD, NONCE = 6, 7
-"""Where a program's specification and its nonce are in the words that run it."""
+NONCE = 7
+"""The place of a program's nonce in the words that run it."""
+
+
+def get_request(call: dict[str, Any]) -> Any:
+    return json.loads(call["stdin"].splitlines()[0].partition(" ")[2])
 
 
 class LocalPool:
@@ -109,7 +116,7 @@ class LocalPool:
         on_output: Callable[[str], None] | None = None,
     ) -> CommandResult:
         self.timeouts.append(timeout)
-        self.calls.append({"argv": list(argv)})
+        self.calls.append({"argv": list(argv), "stdin": stdin})
         if self.canned is None:
             done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=30, check=False)
             returncode, stdout, stderr = done.returncode, done.stdout, done.stderr
@@ -136,6 +143,7 @@ def run_program(command: Callable[..., Any], spec: dict[str, Any]) -> subprocess
     """As on a node: no site packages, no environment, nothing of this project importable."""
     return subprocess.run(
         build_command_line([sys.executable], command, spec, ""),
+        input=encode_request(spec),
         capture_output=True,
         text=True,
         timeout=30,
@@ -208,20 +216,22 @@ def test_a_terminal_obeys_neither_a_followed_log_nor_an_error(tmp_path: Path) ->
         nodes_over(LocalPool("", 1, "\x1b[2Jbad")).probe(NODE)
 
 
-@pytest.mark.parametrize("work", [RayNodes.open_watch_stream, RayNodes.probe])
-def test_the_command_line_of_what_stays_there_has_no_variables_of_ray(work: Callable[..., object]) -> None:
-    """It is there for days, and readable for every user of the node."""
-
+@pytest.mark.parametrize("work", [RayNodes.open_watch_stream, RayNodes.probe, RayNodes.plan_stop])
+def test_settings_reach_a_node_on_standard_input_only(work: Callable[..., object]) -> None:
     class Pool(LocalPool):
-        def start_stream(self, argv: Sequence[str], marker: str) -> None:
-            self.calls.append({"argv": list(argv)})
+        def start_stream(self, argv: Sequence[str], marker: str) -> SimpleNamespace:
+            return SimpleNamespace(send=lambda text: self.calls.append({"argv": argv, "stdin": text}))
 
-        def query_persistent_command(self, *words: Any, **_: object) -> None:
-            self.calls.append({"argv": words[1]})
+        def query_persistent_command(self, _: Target, argv: Sequence[str], _marker: str, text: str) -> None:
+            self.calls.append({"argv": argv, "stdin": text})
 
     pool = Pool()
-    work(nodes_over(pool), replace(NODE, spec={**NODE.spec, "env": {"TOKEN": "hidden"}}))
-    assert json.loads(pool.calls[0]["argv"][TOLD])["env"] == {}
+    settings = {"env": {"TOKEN": "hidden"}, "setup_commands": ["export A=hidden"], "ray_args": ["--a=hidden"]}
+    work(nodes_over(pool), replace(NODE, spec={**NODE.spec, **settings}))
+    assert pool.calls
+    for call in pool.calls:
+        assert "hidden" not in shlex.join(call["argv"])
+        assert (get_request(call)["setup_commands"], get_request(call)["env"]) == (["export A=hidden"], {})
 
 
 def test_the_program_knows_every_command(tmp_path: Path) -> None:
@@ -284,7 +294,7 @@ def test_a_foreseen_problem_is_an_answer(
     tmp_path: Path, command: Callable[..., Any], spec: dict[str, Any], kind: str, words: str
 ) -> None:
     given = {"name": "w", "temp_dir": str(tmp_path), "log_dir": str(tmp_path), "node_id": "a", **spec}
-    sent = json.loads(handle_json_request(command, json.dumps(given)))
+    sent = json.loads(json.dumps(handle_request(command, given)))
     assert sent["kind"] == kind
     assert words in sent["problem"]
 
@@ -338,7 +348,7 @@ def test_a_start_sends_the_node_where_ssh_reached_it_and_waits_longer_than_the_n
     raylet = {"node_id": "abc", "session": "s", "address": "10.9.8.7", "gcs_address": "10.0.0.1:6379", "ports": [7]}
     pool = answering({**raylet, "already_running": False, "cleared": [], "raylet_pid": 1, "command": []})
     nodes_over(pool).start(NODE, StartRequest(session="s"), timeout=30.0)
-    sent = json.loads(pool.calls[0]["argv"][TOLD])
+    sent = get_request(pool.calls[0])
     assert (sent["session"], sent["timeout"], sent["ssh_address"]) == ("s", 30.0, "10.9.8.7")
     assert pool.calls[0]["argv"][5] == "start"
     assert pool.timeouts[0] > 30.0
@@ -350,7 +360,7 @@ def test_ray_is_queried_at_the_heads_gcs() -> None:
     pool = answering(view)
     joined: protocol.RayletEndpoint = {"node_id": "a", "address": "10.0.0.2", "ports": [7], "worker_port": 10002}
     assert nodes_over(pool).fetch_node_table(NODE, address="10.0.0.1", new_raylets=[joined], timeout=3) == view
-    sent = json.loads(pool.calls[0]["argv"][TOLD])
+    sent = get_request(pool.calls[0])
     assert (sent["address"], sent["head_port"], sent["await_alive"], sent["timeout"]) == ("10.0.0.1", 1, ["a"], 3)
     assert sent["reach"] == [joined]
 
@@ -363,7 +373,7 @@ def test_however_many_joined_no_command_is_longer_than_a_shell_may_be_given() ->
     ]
     view = nodes_over(pool).fetch_node_table(NODE, address="10.0.0.1", new_raylets=joined, timeout=3)
     assert view == {"nodes": [], "blocked": {"a": "no route"}}
-    assert [one for call in pool.calls for one in json.loads(call["argv"][TOLD])["reach"]] == joined
+    assert [one for call in pool.calls for one in get_request(call)["reach"]] == joined
     assert max(len(shlex.join(call["argv"])) for call in pool.calls) < 120 * 1024  # of the 128 KiB of Linux
 
 
@@ -425,7 +435,7 @@ def test_all_nodes_get_the_token_by_standard_input_alone(tmp_path: Path) -> None
             begin()
         assert read_token(path) not in str(caught.value)
     assert len(pool.calls) == 2
-    assert read_token(path) not in str(pool.calls)
+    assert read_token(path) not in str([call["argv"] for call in pool.calls])
     assert str(path) not in str(pool.calls)
 
 

@@ -15,6 +15,7 @@ import pytest
 from sage_cluster.nodes.answers import find_answer
 from sage_cluster.nodes.program import build_command_line
 from sage_cluster.on_node.log_files.logs import read_log
+from sage_cluster.on_node.private_input import encode_request
 from tests.support.sessions import SESSION, make_session
 
 STARTUP_FILES = {
@@ -28,7 +29,7 @@ SHELLS = list(STARTUP_FILES)
 NASTY = "it's $HOME `id` \\ \\\\ \\' \"quoted\" !! !x %d ~ * é"
 
 
-def login(shell: str, home: Path, script: str, words: list[str]) -> subprocess.CompletedProcess[str]:
+def login(shell: str, home: Path, script: str, program: tuple[list[str], str]) -> subprocess.CompletedProcess[str]:
     """As sshd runs a command: by the user's shell, which reads its script first."""
     path = shutil.which(shell)
     if not path:
@@ -38,9 +39,9 @@ def login(shell: str, home: Path, script: str, words: list[str]) -> subprocess.C
     (home / file).write_text(script)
     value = str(home / file if variable.endswith("ENV") else home)
     return subprocess.run(
-        [path, "-c", shlex.join(words)],
+        [path, "-c", shlex.join(program[0])],
         env={"PATH": os.environ["PATH"], "HOME": str(home), variable: value},
-        stdin=subprocess.DEVNULL,
+        input=program[1],
         capture_output=True,
         text=True,
         timeout=60,
@@ -48,11 +49,11 @@ def login(shell: str, home: Path, script: str, words: list[str]) -> subprocess.C
     )
 
 
-def question(tmp_path: Path, python: str = sys.executable) -> list[str]:
+def question(tmp_path: Path, python: str = sys.executable) -> tuple[list[str], str]:
     directory = tmp_path / NASTY
     make_session(directory, SESSION, "it ran\n")
     spec = {"temp_dir": str(directory), "log_dir": "/none", "log": "raylet.out", "lines": 5}
-    return build_command_line([python], read_log, spec, "00ff")
+    return build_command_line([python], read_log, spec, "00ff"), encode_request(spec)
 
 
 @pytest.mark.parametrize("shell", SHELLS)
@@ -64,16 +65,24 @@ def test_every_shell_runs_the_same_program_on_the_same_specification(tmp_path: P
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "tcsh", "fish"])
-@pytest.mark.parametrize("script", ["echo '{ welcome }'", "printf 'no line end'", "cat > /dev/null", "sleep 1"])
-def test_what_a_login_script_prints_or_reads_does_no_harm(tmp_path: Path, shell: str, script: str) -> None:
+@pytest.mark.parametrize("script", ["echo '{ welcome }'", "printf 'no line end'", "sleep 1"])
+def test_what_a_login_script_prints_does_no_harm(tmp_path: Path, shell: str, script: str) -> None:
     done = login(shell, tmp_path / "home", f"{script}\n", question(tmp_path))
     answer = find_answer(done.stdout, "00ff")
     assert answer, done.stderr
     assert json.loads(answer)["text"] == "it ran\n"
 
 
+@pytest.mark.parametrize("shell", ["bash", "zsh", "tcsh", "fish"])
+@pytest.mark.parametrize("script", ["cat > /dev/null", "dd bs=1 count=3 of=/dev/null"])
+def test_a_request_that_a_login_script_reads_is_reported_as_lost(tmp_path: Path, shell: str, script: str) -> None:
+    """The controller then sends it again through a terminal."""
+    done = login(shell, tmp_path / "home", f"{script}\n", question(tmp_path))
+    assert json.loads(find_answer(done.stdout, "00ff") or "{}")["kind"] == "InputLostError"
+
+
 def test_a_command_is_one_line_of_printable_ascii(tmp_path: Path) -> None:
-    line = shlex.join(question(tmp_path, "python3"))
+    line = shlex.join(question(tmp_path, "python3")[0])
     assert line.isascii()
     assert line.isprintable()
     assert len(line) < 128 * 1024  # the longest argument that Linux takes, execve(2)

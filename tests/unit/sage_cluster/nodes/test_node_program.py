@@ -19,6 +19,7 @@ from sage_cluster.nodes.answers import find_answer, parse_answer
 from sage_cluster.nodes.program import build_command_line, bundle_module_as_program
 from sage_cluster.on_node.deploy import deploy
 from sage_cluster.on_node.log_files import logs
+from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.session import stop
 from sage_cluster.on_node.starting import start
 from sage_cluster.on_node.watching import probe, watch
@@ -88,7 +89,9 @@ def run_there(home: Path, pythons: list[str]) -> subprocess.CompletedProcess[str
     spec = {"temp_dir": str(home), "log_dir": "", "log": "none", "lines": 1}
     words = build_command_line(pythons, logs.read_log, spec, "00ff")
     environ = {"HOME": str(home), "PATH": f"{home}/bin:/usr/bin:/bin"}
-    return subprocess.run(words, env=environ, capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run(
+        words, input=encode_request(spec), env=environ, capture_output=True, text=True, timeout=60, check=False
+    )
 
 
 def test_the_first_python_that_exists_runs_the_program(tmp_path: Path) -> None:

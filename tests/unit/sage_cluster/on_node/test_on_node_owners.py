@@ -18,6 +18,7 @@ import pytest
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.log_files.logs import read_log
+from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.session.session_files import list_session_directories, remove_sessions
 from sage_cluster.on_node.session.sessions import ForeignRayError
 from sage_cluster.on_node.session.stop import kill_raylet, plan_stop, stop
@@ -100,6 +101,7 @@ def test_an_ordinary_user_sees_that_ray_is_roots(
     raylet = fakes.raylet(temp_dir)
     done = subprocess.run(
         build_command_line([PYTHON], command, spec_of(temp_dir), ""),
+        input=encode_request(spec_of(temp_dir)),
         capture_output=True,
         text=True,
         timeout=20,

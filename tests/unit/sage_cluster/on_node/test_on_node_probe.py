@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line, bundle_module_as_program
+from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.watching import raylet_health
 from sage_cluster.on_node.watching.probe import probe, probe_repeatedly
 from tests.support.dashboard import NOT_HTTP, row, serving, state_api
@@ -151,7 +152,7 @@ def test_a_status_loads_only_what_it_needs(fakes: Fakes, tmp_path: Path) -> None
     start_raylet(fakes, tmp_path, None)
     fakes.run("gcs_server", f"--log_dir={tmp_path}/{SESSION}/logs", "--node-ip-address=127.0.0.1")
     with serving(lambda _: state_api(row("abc"))) as ray:
-        order = json.dumps(spec(tmp_path, dashboard_port=ray.port))
+        order = encode_request(spec(tmp_path, dashboard_port=ray.port))
         words = [
             "-X",
             "importtime",
@@ -160,10 +161,12 @@ def test_a_status_loads_only_what_it_needs(fakes: Fakes, tmp_path: Path) -> None
             "-c",
             bundle_module_as_program(probe.__module__),
             probe.__name__,
-            order,
+            "",
             "",
         ]
-        done = subprocess.run([sys.executable, *words], capture_output=True, text=True, check=True, timeout=30)
+        done = subprocess.run(
+            [sys.executable, *words], input=order, capture_output=True, text=True, check=True, timeout=30
+        )
     assert json.loads(done.stdout.removeprefix(ANSWER_PREFIX))["nodes"] == [row("abc")]
     loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
     assert "sage_cluster.on_node.ray_api.ray_view" in loaded
@@ -188,10 +191,11 @@ def test_a_head_without_its_environment_still_answers(fakes: Fakes, tmp_path: Pa
 
 
 def repeated_probe(temp_dir: Path) -> subprocess.Popen[str]:
-    words = build_command_line(
-        [sys.executable], probe_repeatedly, spec(temp_dir, message_frame=ANSWER_PREFIX, silence=1.0), ""
-    )
-    return subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    request = spec(temp_dir, message_frame=ANSWER_PREFIX, silence=1.0)
+    words = build_command_line([sys.executable], probe_repeatedly, request, "")
+    process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    print(encode_request(request), end="", file=process.stdin, flush=True)
+    return process
 
 
 def test_one_process_probes_again_at_each_request_until_none_comes(fakes: Fakes, tmp_path: Path) -> None:

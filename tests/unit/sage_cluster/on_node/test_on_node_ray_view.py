@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
+from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.ray_api.ray_view import (
     RayDoesNotAnswerError,
     await_raylet_end,
@@ -82,6 +83,7 @@ def test_a_proxy_of_the_environment_is_not_used() -> None:
     with serving(lambda _: state_api(row("a"))) as server:
         query = subprocess.run(
             build_command_line([sys.executable], ray_view, spec(server.port), ""),
+            input=encode_request(spec(server.port)),
             env={"http_proxy": f"http://127.0.0.1:{free_port()}", "PATH": "/bin"},
             capture_output=True,
             text=True,

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
+from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.session.session_files import list_session_directories, remove_sessions
 from sage_cluster.on_node.session.sessions import TEMP_DIR_VARIABLE, find_session_processes
 from sage_cluster.on_node.session.stop import kill_raylet
@@ -183,6 +184,7 @@ def test_the_caller_and_its_ancestors_do_not_belong(tmp_path: Path) -> None:
     words = build_command_line([sys.executable], kill_raylet, {"temp_dir": str(tmp_path)}, "")
     done = subprocess.run(
         ["sh", "-c", '"$@"; true', "sh", *words],
+        input=encode_request({"temp_dir": str(tmp_path)}),
         env={**os.environ, TEMP_DIR_VARIABLE: str(tmp_path)},
         capture_output=True,
         text=True,

@@ -1,0 +1,53 @@
+"""Deletes the cluster's settings from a worker that has been removed."""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node.cluster_record import cluster_files
+from sage_cluster.on_node.cluster_record.member_mark import REMOVED_FILE_NAME
+from sage_cluster.on_node.cluster_record.record import CLUSTER_DEFINITION_KEY
+from sage_cluster.on_node.deploy.environ import DEPLOY_DIR_NAME
+from sage_cluster.on_node.deploy.install import CONFIG_FILE_NAME
+from sage_cluster.on_node.deploy.store import NODE_NAME_FILE
+from sage_cluster.on_node.errors import CannotError
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.protocol import ChangeResponse, RemovalSpec
+
+
+def forget_settings(spec: RemovalSpec) -> ChangeResponse:
+    """Delete this node's copy of the cluster's definition, and replace the configuration in its releases.
+
+    Controllers may still take this node for a witness, so it stores no definition until its next start. The releases
+    stay, because other nodes may share the home directory. Raises CannotError.
+    """
+    try:
+        directory = Path(cluster_files.make_cluster_data_dir(spec))
+        with (directory / "lock").open("a") as lock_file:
+            fcntl.flock(lock_file, fcntl.LOCK_EX)
+            for path in directory.glob(f"{CLUSTER_DEFINITION_KEY}.json*"):
+                path.unlink()
+            (directory / REMOVED_FILE_NAME).touch(0o600)
+        for path in _list_deployed_configs(spec):
+            (path.parents[2] / "blobs" / hashlib.sha256(path.read_bytes()).hexdigest()).unlink(missing_ok=True)
+            cluster_files.write_private_file_atomically(str(path), spec["config_text"])
+    except OSError as error:
+        raise CannotError(f"{error.filename} cannot be changed: {error.strerror}; delete it by hand") from error
+    return {"changed": True}
+
+
+def _list_deployed_configs(spec: RemovalSpec) -> list[Path]:
+    """Return the configuration files that were deployed to this node, in all its environments."""
+    home = Path(spec["sage_home"]).expanduser()
+    if home.parent.name == "environments":
+        home = home.parents[1]
+    return [
+        name_file.with_name(CONFIG_FILE_NAME)
+        for directory in (home, *home.glob("environments/*"))
+        for name_file in directory.glob(f"{DEPLOY_DIR_NAME}/releases/*/{NODE_NAME_FILE}")
+        if name_file.read_text("utf-8") == spec["name"] and name_file.with_name(CONFIG_FILE_NAME).is_file()
+    ]

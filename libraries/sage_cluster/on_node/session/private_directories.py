@@ -1,0 +1,53 @@
+"""Keeps other users out of the default ``temp_dir`` and ``log_dir``.
+
+Ray sets its directories to mode 777 whenever it starts. So the default ``temp_dir`` is a link to a directory below one
+of mode 700. Ray still gets the link's path, which keeps its sockets' paths short. `container_files.sh` makes the same
+link before it mounts the directory.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from sage_cluster.on_node.errors import StartError
+
+if TYPE_CHECKING:
+    from sage_cluster.on_node.protocol import NodeSpec
+
+PRIVATE_PARENT_SUFFIX = ".private"
+
+
+def hide_temp_dir(temp_dir: str) -> None:
+    """Make ``temp_dir`` a link to a private directory, which gets its present content. Raises OSError or StartError.
+
+    A mount point, another link and another user's directory stay as they are.
+    """
+    parent = f"{temp_dir}{PRIVATE_PARENT_SUFFIX}"
+    link_text, target = f"{os.path.basename(parent)}/ray", f"{parent}/ray"
+    if os.path.lexists(temp_dir) and (os.lstat(temp_dir).st_uid != os.geteuid() or os.path.ismount(temp_dir)):
+        return
+    if os.path.islink(temp_dir) and os.readlink(temp_dir) != link_text:
+        return
+    with suppress(FileExistsError):
+        os.mkdir(parent, stat.S_IRWXU)
+    if os.path.islink(parent) or os.lstat(parent).st_uid != os.geteuid():
+        raise StartError(f"{parent} is not this user's directory; have it removed, or change temp_dir")
+    os.chmod(parent, stat.S_IRWXU)
+    if os.path.isdir(temp_dir) and not os.path.islink(temp_dir):
+        with suppress(OSError):  # if both hold files, neither is given up
+            os.rename(temp_dir, target)
+    os.makedirs(target, exist_ok=True)
+    with suppress(FileExistsError):
+        os.symlink(link_text, temp_dir)
+
+
+def hide_saved_logs(spec: NodeSpec) -> None:
+    """Make the default ``log_dir`` private, because saved logs and jobs' files keep the modes that Ray gave them."""
+    if "log_dir" in spec.get("private_dirs", ()):
+        all_nodes_dir = os.path.dirname(os.path.expanduser(spec["log_dir"]))
+        with suppress(OSError):  # a full or read-only disk must not prevent a start or a stop
+            os.makedirs(all_nodes_dir, stat.S_IRWXU, exist_ok=True)
+            os.chmod(all_nodes_dir, stat.S_IRWXU)
