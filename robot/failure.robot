@@ -22,6 +22,7 @@ Test Tags    failure
 ...          may-skip:cluster-link
 ...          may-skip:ssh-server
 ...          may-skip:supervisor
+...          may-skip:dedicated-machine
 
 
 *** Test Cases ***
@@ -40,11 +41,20 @@ Manually Started Worker Joins Within The Time Limit
 Processes
     [Documentation]    A dead process is noticed as an event; a hung one by its state.
     [Tags]    smoke
+    [Setup]    Configure    recovery.hung_after    2
     [Template]    Fault Should Be Repaired
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED
     raylet killed    one worker    0 s    noticed=1 s    repaired=45 s
     raylet stopped    worker-1    5 s    noticed=3 s    repaired=45 s
     gcs stopped    the head    5 s    noticed=3 s    repaired=90 s
+    [Teardown]    Clean Up After The Test
+
+Briefly Suspended Processes Are Reported And Not Killed
+    [Documentation]    Ray waits for about a minute, and by default so does the supervisor.
+    [Template]    Fault Should Be Reported
+    # FAULT    TARGET    LASTING    REASON    NOTICED
+    raylet stopped    worker-1    5 s    its raylet hangs    noticed=3 s
+    gcs stopped    the head    5 s    its gcs hangs    noticed=3 s
 
 Raylets And The Dashboard Are Restarted After They Exit
     [Documentation]    All workers' raylets unregister at the same time. Ray can run without the dashboard.
@@ -56,10 +66,12 @@ Raylets And The Dashboard Are Restarted After They Exit
 
 Node Is Repaired After Its Temp Dir Is Emptied
     [Documentation]    Ray's processes run on, but no new task can start without their sockets.
+    [Setup]    Configure    recovery.hung_after    2
     [Template]    Fault Should Be Repaired
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED
     temp dir emptied    one worker    0 s    noticed=4 s    repaired=60 s
     temp dir emptied    the head    0 s    noticed=4 s    repaired=90 s
+    [Teardown]    Clean Up After The Test
 
 Nodes Are Repaired After A Power Cut Or Reboot
     [Documentation]    The nodes lose all their processes. Ray is started again when they are back.
@@ -167,6 +179,14 @@ Worker Is Repaired After An Outage That Exceeds Ray's Timeout
     isolated    worker-1    80 s    noticed=5 s    repaired=60 s
     frozen    worker-1    80 s    noticed=5 s    repaired=60 s
     power cut    worker-2    80 s    noticed=5 s    repaired=60 s
+
+Hang That Outlasts Ray's Limit Is Repaired
+    [Documentation]    With the default limit, the supervisor kills the GCS when Ray's other processes give it up.
+    [Tags]    slow
+    [Timeout]    12 minutes
+    [Template]    Fault Should Be Repaired
+    # FAULT    TARGET    LASTING    NOTICED    REPAIRED
+    gcs stopped    the head    65 s    noticed=3 s    repaired=90 s
 
 Full CPU Load Raises No False Alarm
     [Documentation]    Every core of the machine is busy for ten minutes, and the supervisor takes no node for dead.

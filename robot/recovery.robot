@@ -109,6 +109,7 @@ Cluster Recovers If The Head Dies During A Worker Repair
 Workers Can Be Configured To Survive A Head Crash
     [Documentation]    Ray keeps its tables on the head's disk (alpha in Ray), and the workers wait for the new head. If
     ...    that one cannot read the tables, it starts without them.
+    [Tags]    needs:dedicated-machine    may-skip:dedicated-machine
     Given Configure    recovery.keep_workers    true
     When Restart The Cluster
     Then The Operation Should Succeed
@@ -162,6 +163,7 @@ Supervisor Stops A Running Worker That Ray Has Marked Dead
 
 Briefly Unresponsive Node Is Not Restarted
     [Documentation]    Ray's agent on a worker does not answer for some seconds. A restart would end the worker's tasks.
+    Configure    recovery.hung_after    2
     Fault Should Be Reported    agent stopped    worker-1    6 s    its raylet hangs
 
 Worker Is Not Restarted After Repeated Short Network Outages
@@ -364,7 +366,7 @@ Stop Command Cleans Up After An Interrupted Start
     When Kill The Background Operation
     And Stop The Cluster
     Then The Operation Should Succeed
-    And Wait Until Keyword Succeeds    5 s    0.2 s    Run On Node    head    ! pgrep -u sage -f 'kill -0'
+    And Wait Until Keyword Succeeds    5 s    0.2 s    Run On Node    head    ! pgrep -u sage -f 'bash -lc'
 
 Running The Start Command Again Completes An Interrupted Start
     [Setup]    The Cluster Is Stopped

@@ -115,8 +115,8 @@
   subtle: true
 - name: a node that is only busy is fenced as soon as a stopped one
   file: supervision/health.py
-  find: "AGENT_HANG_TIMEOUT_MULTIPLIER * settings.hung_after"
-  put: "settings.hung_after"
+  find: '"its raylet hangs", seconds >= limits.damage'
+  put: '"its raylet hangs", seconds >= limits.raylet'
   harm: The busier a worker is, the sooner its tasks are ended.
   caught_by: recovery / Briefly Unresponsive Node Is Not Restarted
   subtle: true
@@ -143,7 +143,7 @@
   subtle: true
 - name: workers are repaired while there is no head
   file: supervision/supervisor.py
-  find: "        elif due_repairs and not self._is_head_down():"
+  find: "        elif due_repairs and not self._is_head_down() and not is_gcs_suspended:"
   put: "        elif due_repairs:"
   harm: The repairs of the workers cannot help, get in the way of the head, and end in quarantine.
   caught_by: recovery / Cluster Restarts When Its Head Dies

@@ -105,7 +105,7 @@ class AlertDispatcher:
         if state_or_event_name == "running" and event.get("swings"):
             return  # the incident of a flapping node stays open
         if (
-            (state_or_event_name == "lost" or event.get("swings"))
+            (state_or_event_name == "lost" or event.get("swings") or event.get("stalled"))
             and node not in self._nodes_with_open_incident
             and node not in self._incidents_awaiting_alert
         ):

@@ -34,6 +34,13 @@ def record_cause_from_verdict(journal: Journal, record: NodeRecord, verdict: Hea
             _record_cause(journal, record, report, ends_run=bool(verdict.repair))
 
 
+def record_cause_of_stall(journal: Journal, record: NodeRecord, verdict: HealthVerdict) -> None:
+    """Record the evident cause of a stall, if it has one. Ray still runs, so its current logs are the evidence."""
+    if verdict.cause:
+        report: CauseReport = {"node_id": "", "cause": verdict.cause, "detail": "", "log": ""}
+        _write_diagnosis(journal, record, report, ends_run=False)
+
+
 def record_cause_from_node(journal: Journal, record: NodeRecord) -> None:
     """Record the node's diagnosis if it explains the open incident, and says more than the cause so far."""
     if not record.awaits_diagnosis or not (diagnosis := record.diagnosis):

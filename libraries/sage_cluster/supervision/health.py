@@ -15,9 +15,8 @@ from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.model import SupervisorView
 from sage_cluster.on_node.protocol import CauseReport, DiagnosisMessage, Heartbeat, HeartbeatMessage, ProcessExitMessage
 from sage_cluster.on_node.watching.conditions import ADDRESS_LOST_STATUS, FILES_MISSING_STATUS
+from sage_cluster.supervision.hang_limits import HangLimits
 
-AGENT_HANG_TIMEOUT_MULTIPLIER = 5
-ADDRESS_LOSS_TIMEOUT_MULTIPLIER = 5
 MAX_BACKOFF_DOUBLINGS = 32
 REJOIN_TIMEOUT_SECONDS = 30.0  # how long a surviving worker may take to reconnect to a restarted head
 FAILURE_CONFIRMATION_SECONDS = 2.0  # how long Ray must disagree with a node's heartbeat before Ray is believed
@@ -91,7 +90,8 @@ class NodeRecord:
     next_dashboard_restart_time: float = 0.0
     health_check_error: str = ""  # why the last health check failed
     is_quarantined_by_check: bool = False  # whether the health check caused the quarantine
-    address_lost_since: float | None = None
+    start_time_by_symptom: dict[str, float] = field(default_factory=dict)  # the health, and each suspended role
+    is_stalled: bool = False  # whether the journal has reported a stall since the node last ran
     diagnosis: CauseReport | None = None  # the node's explanation of an exit, until it is recorded or outdated
     awaits_diagnosis: bool = False  # whether such an explanation belongs to the open incident
     cause: CauseReport | None = None  # the recorded cause of the open incident
@@ -128,6 +128,11 @@ class NodeRecord:
         Call this method when earlier observations no longer apply, for example because the raylet has been replaced.
         """
         self.monitored_since, self.heartbeat, self.unhealthy_since = now, None, None
+        self.start_time_by_symptom = {}
+
+    def measure_symptom(self, symptom: str, now: float) -> float:
+        """Return for how many seconds the heartbeats have shown this health, or this role as suspended."""
+        return now - self.start_time_by_symptom.get(symptom, now)
 
     def reset_repair_history(self, now: float) -> None:
         """Clear the node's repair history after an operator has started the node.
@@ -150,8 +155,8 @@ class NodeRecord:
         if "heartbeat" in event:
             self.heartbeat, self.last_heartbeat_time, self.contact_error = event["heartbeat"], now, ""
             self.oom_killed_roles.difference_update(self.heartbeat.get("running", ()))
-            has_lost_address = self.heartbeat.get("health") == ADDRESS_LOST_STATUS
-            self.address_lost_since = (self.address_lost_since or now) if has_lost_address else None
+            symptoms = (self.heartbeat.get("health", ""), *self.heartbeat.get("stopped", ()))
+            self.start_time_by_symptom = {name: self.start_time_by_symptom.get(name, now) for name in symptoms}
             if self.diagnosis and self._shows_running_ray(self.heartbeat):
                 self.diagnosis = None
         elif "diagnosis" in event:
@@ -171,20 +176,30 @@ class NodeRecord:
 
 @dataclass(frozen=True)
 class HealthVerdict:
-    """The result of assessing a node's health, including the repair that the node needs, and any evident cause."""
+    """The result of assessing a node's health, including the repair that the node needs, and any evident cause.
+
+    A *stalled* node is suspect, and takes no new work. It is reported at once, but fenced only at its limit.
+    """
 
     state: Health
     reason: str = ""
     repair: RepairAction = RepairAction.NONE
     cause: str = field(default="", compare=False)
+    is_stalled: bool = field(default=False, compare=False)
 
 
 def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe first
-    record: NodeRecord, ray_states: Mapping[str, str] | None, now: float, settings: RecoveryConfig
+    record: NodeRecord,
+    ray_states: Mapping[str, str] | None,
+    now: float,
+    settings: RecoveryConfig,
+    limits: HangLimits,
+    head_session: str = "",
 ) -> HealthVerdict:
     """Determine a node's health from its heartbeats and from the state that Ray reports.
 
-    ``ray_states`` maps node ids to their states in Ray. It is None if Ray cannot be queried.
+    ``ray_states`` maps node ids to their states in Ray. It is None if Ray cannot be queried. ``head_session`` is
+    the name of the head's Ray session.
     """
     seconds_without_heartbeat = now - (record.last_heartbeat_time if record.heartbeat else record.monitored_since)
     if record.heartbeat is None and record.state and seconds_without_heartbeat <= settings.suspect_after:
@@ -197,42 +212,30 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
         return HealthVerdict(Health.LOST, f"its GCS ended{oom_suffix}", RepairAction.START)
     if "raylet" not in heartbeat["running"]:
         return HealthVerdict(Health.LOST, f"its raylet ended{oom_suffix}", RepairAction.START)
-    if heartbeat["health"] == FILES_MISSING_STATUS:
-        reason = "its sockets or logs were deleted from temp_dir"
-        # A raylet that is ending removes its sockets itself.
-        if record.unhealthy_since is None or now - record.unhealthy_since < FAILURE_CONFIRMATION_SECONDS:
-            return HealthVerdict(Health.SUSPECT, reason)
-        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE, "files deleted")
-    if record.address_lost_since is not None:
-        reason = "its machine no longer has the address that Ray uses"
-        # A DHCP client may drop an address for a moment. Heartbeats from that time arrive late, all at once.
-        if now - record.address_lost_since < ADDRESS_LOSS_TIMEOUT_MULTIPLIER * settings.hung_after:
-            return HealthVerdict(Health.SUSPECT, reason)
-        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE, "address changed")
     is_rejoining = now < record.rejoin_deadline
-    suspended_roles = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
-    if suspended_roles or heartbeat["health"] == "hung":
-        reason = f"its {' and '.join(suspended_roles) or 'raylet'} hangs"
-        # A suspended process certainly hangs. A slow agent may only be busy, and fencing would kill running work.
-        if is_rejoining and not suspended_roles:
-            return HealthVerdict(Health.SUSPECT, f"{reason}: it is looking for its head")
-        hang_timeout_seconds = (
-            settings.hung_after if suspended_roles else AGENT_HANG_TIMEOUT_MULTIPLIER * settings.hung_after
-        )
-        if record.unhealthy_since is None or now - record.unhealthy_since < hang_timeout_seconds:
-            return HealthVerdict(Health.SUSPECT, reason)
-        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
     ray_state = ray_states.get(heartbeat["node_id"], "unknown") if ray_states is not None else "ALIVE"
     grace_seconds = max(
         FAILURE_CONFIRMATION_SECONDS, 2 * settings.heartbeat_interval
     )  # Ray's node states may lag by one query plus one heartbeat
+    if ray_state == "unknown" and head_session and heartbeat["session"] == head_session:
+        patience_seconds = max(grace_seconds, limits.raylet)  # it has joined this head, whose answer may be old
+    else:
+        patience_seconds = grace_seconds
+    is_given_up = (
+        ray_state != "ALIVE"
+        and not is_rejoining
+        and record.unhealthy_since is not None
+        and now - record.unhealthy_since >= patience_seconds
+    )
+    if verdict := _assess_stall(record, heartbeat, now, limits, is_given_up=is_given_up):
+        return verdict
     if ray_state == "unknown" and now - record.monitored_since < grace_seconds:
         return HealthVerdict(record.state or Health.RUNNING, record.reason)  # the node has only just joined
     if ray_state != "ALIVE":
         reason = f"its raylet runs, but Ray calls it {ray_state}"
         if is_rejoining:
             return HealthVerdict(Health.SUSPECT, f"{reason}: it is looking for its head")
-        if record.unhealthy_since is None or now - record.unhealthy_since < grace_seconds:
+        if not is_given_up:
             return HealthVerdict(Health.SUSPECT, reason)
         return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
     if record.role == "head" and "dashboard" not in heartbeat["running"] and heartbeat["dashboard_wanted"]:
@@ -240,6 +243,43 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
     if record.sshd_refuses:
         return HealthVerdict(Health.SUSPECT, "its sshd does not listen; Ray is healthy, so nothing is repaired")
     return HealthVerdict(Health.RUNNING)
+
+
+def _assess_stall(
+    record: NodeRecord, heartbeat: Heartbeat, now: float, limits: HangLimits, *, is_given_up: bool
+) -> HealthVerdict | None:
+    """Return the verdict on a node whose Ray runs but cannot work, or None for any other node.
+
+    A fence ends the node's work, so it waits for the symptom's limit, unless Ray has given the node up.
+    """
+    health, cause = heartbeat["health"], ""
+    seconds = record.measure_symptom(health, now)
+    suspended_roles = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
+    if health == FILES_MISSING_STATUS:
+        reason, cause = "its sockets or logs were deleted from temp_dir", "files deleted"
+        if seconds < FAILURE_CONFIRMATION_SECONDS:  # a raylet that is ending removes its sockets itself
+            return HealthVerdict(Health.SUSPECT, reason)
+        # Running work needs no socket file. The head's fence would end the work of all nodes.
+        is_due = seconds >= limits.damage or (record.role != "head" and heartbeat.get("is_idle", False))
+    elif health == ADDRESS_LOST_STATUS:
+        reason, cause = "its machine no longer has the address that Ray uses", "address changed"
+        is_due = seconds >= limits.address
+    elif suspended_roles:
+        reason = f"its {' and '.join(suspended_roles)} hangs"
+        is_due = any(
+            record.measure_symptom(role, now) >= (limits.gcs if role == "gcs" else limits.raylet)
+            for role in suspended_roles
+        )
+    elif health == "hung":
+        if now < record.rejoin_deadline:
+            return HealthVerdict(Health.SUSPECT, "its raylet hangs: it is looking for its head")
+        # This may be only the agent. If it is the raylet, Ray gives the node up sooner.
+        reason, is_due = "its raylet hangs", seconds >= limits.damage
+    else:
+        return None
+    if is_due or is_given_up:
+        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE, cause)
+    return HealthVerdict(Health.SUSPECT, reason, cause=cause, is_stalled=True)
 
 
 def _assess_node_without_heartbeat(

@@ -24,8 +24,9 @@ from sage_cluster.model import SupervisorView
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.operations.operations import PREEMPT_TIMEOUT_SECONDS
 from sage_cluster.state.writing import is_file_missing
-from sage_cluster.supervision.causes import record_cause_from_node, record_cause_from_verdict
+from sage_cluster.supervision.causes import record_cause_from_node, record_cause_from_verdict, record_cause_of_stall
 from sage_cluster.supervision.damage import check_disks, check_parts
+from sage_cluster.supervision.hang_limits import HangLimits
 from sage_cluster.supervision.health import (
     REJOIN_TIMEOUT_SECONDS,
     Health,
@@ -99,6 +100,7 @@ class Supervisor:
         self._config: Config | None = None
         self._configured_nodes: tuple[RayNode, ...] = ()
         self._settings = context.config.load().recovery
+        self._hang_limits = HangLimits.for_config(context.config.load())
         self._next_config_check, self._next_full_assessment = Deadline(0), Deadline(0)
         self._operator_priority_deadline = Deadline(0)
         self._was_operator_active = self._has_unpublished_changes = False
@@ -268,6 +270,7 @@ class Supervisor:
             self.stop(reason)
         if config is not self._config:
             self._config, self._configured_nodes = config, (get_head_node(config), *get_worker_nodes(config))
+            self._hang_limits = HangLimits.for_config(config)
         last_start_by_node = self._context.membership.read_last_starts()
         supervised_nodes = {node.name: node for node in self._configured_nodes if node.name in last_start_by_node}
         removed_names = set(self._watchers) - set(supervised_nodes)
@@ -354,7 +357,10 @@ class Supervisor:
         self._detect_suspension()  # a suspension is most likely during the wait for events
         names_under_repair = {name for names, _ in self._running_repairs for name in names}
         now = time.monotonic()
-        ray_states = get_ray_node_states(self._get_head_record(), now, settings)
+        head = self._get_head_record()
+        ray_states = get_ray_node_states(head, now, settings)
+        head_session = head.heartbeat.get("session", "") if head and head.heartbeat else ""
+        is_gcs_suspended = bool(head and head.heartbeat and "gcs" in head.heartbeat.get("stopped", ()))
         is_head_down = self._is_head_down()
         due_repairs: dict[str, RepairAction] = {}
 
@@ -364,7 +370,7 @@ class Supervisor:
                 return
             if is_head_down and settings.keep_workers and record.role == "worker":
                 record.rejoin_deadline = now + REJOIN_TIMEOUT_SECONDS
-            verdict = assess_health(record, ray_states, now, settings)
+            verdict = assess_health(record, ray_states, now, settings, self._hang_limits, head_session)
             if self._is_waiting_for_head(record, verdict, settings):
                 verdict = HealthVerdict(Health.RECOVERING, "it restarts with its head")
             self._update_node_health(record, verdict, now, settings)
@@ -393,7 +399,7 @@ class Supervisor:
             self._begin_repair(
                 {failed_head_name: due_repairs[failed_head_name]}, settings
             )  # a head repair also restarts the workers
-        elif due_repairs and not self._is_head_down():
+        elif due_repairs and not self._is_head_down() and not is_gcs_suspended:  # a worker could not join it
             self._begin_repair(due_repairs, settings)
 
     def _check_disks_and_parts(
@@ -466,7 +472,7 @@ class Supervisor:
     ) -> None:
         """Update a node's record with its assessed health, and write any change of state to the journal."""
         if verdict.state is Health.RUNNING:
-            record.unhealthy_since = None
+            record.unhealthy_since, record.is_stalled = None, False
             record.running_since = record.running_since or now
             if now - record.running_since >= settings.stable_after:
                 self._has_unpublished_changes |= bool(record.repair_history)
@@ -483,14 +489,19 @@ class Supervisor:
             record.unhealthy_since = record.unhealthy_since or now
             if record.state is Health.QUARANTINED:
                 return
-        self._set_state(record, verdict.state, verdict.reason)
+        is_new_stall = verdict.is_stalled and not record.is_stalled
+        record.is_stalled |= is_new_stall
+        self._set_state(record, verdict.state, verdict.reason, is_new_stall=is_new_stall)
+        if is_new_stall:
+            record_cause_of_stall(self._journal, record, verdict)
 
-    def _set_state(self, record: NodeRecord, state: Health, reason: str = "") -> None:
+    def _set_state(self, record: NodeRecord, state: Health, reason: str = "", *, is_new_stall: bool = False) -> None:
         has_changed, record.state, record.reason = record.state is not state, state, reason
-        if has_changed:
+        if has_changed or is_new_stall:
             self._recovering_names.discard(record.name)
             flapping = {"swings": record.swings} if record.is_flapping else {}
-            self._journal.record("observed", node=record.name, state=state.value, reason=reason, **flapping)
+            stall = {"stalled": True} if is_new_stall else {}
+            self._journal.record("observed", node=record.name, state=state.value, reason=reason, **flapping, **stall)
             self._has_unpublished_changes = True
 
     def _publish_states(self) -> None:

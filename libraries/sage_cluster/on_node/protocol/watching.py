@@ -135,7 +135,7 @@ class Heartbeat(TypedDict):
     ``running`` lists the roles of its Ray processes, and ``stopped`` lists the roles of the suspended ones. ``nodes``
     is Ray's list of nodes, or None if this node cannot query that list now. ``damaged_parts`` names the lesser servers
     that have failed, once they have been checked. ``disks`` says how full each of Ray's disks is, in percent,
-    keyed by a directory on it.
+    keyed by a directory on it. ``is_idle`` is true if the raylet has lost its files, and runs no task or actor.
     """
 
     running: FailFastList[str]
@@ -149,6 +149,7 @@ class Heartbeat(TypedDict):
     has_dashboard_answered: NotRequired[bool]
     damaged_parts: NotRequired[FailFastList[str] | None]
     disks: NotRequired[SizeLimitedDict[int]]
+    is_idle: NotRequired[bool]
 
 
 @final

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.log_files.log_usage import get_log_size_warnings
 from sage_cluster.on_node.session.run_record import read_run_record
-from sage_cluster.on_node.session.sessions import create_private_file, is_owned_by_current_user
+from sage_cluster.on_node.session.sessions import create_private_file, find_session_processes, is_owned_by_current_user
 from sage_cluster.on_node.starting.ray_arguments import get_option_value
 from sage_cluster.on_node.system.cgroups import count_oom_kills
 from sage_cluster.on_node.system.ports import is_address_missing
@@ -43,6 +43,12 @@ def has_missing_session_files(raylet: Process) -> bool:
     with suppress(OSError), open(f"/proc/{raylet.pid}/net/unix", errors="replace") as socket_table:
         return any(line.endswith(f" {socket_path}\n") for line in socket_table)
     return False
+
+
+def has_tasks_or_actors(temp_dir: str) -> bool:
+    """Return whether a worker process of this node runs a task or holds an actor, according to its title."""
+    titles = (process.argv[0] for process in find_session_processes(temp_dir) if process.role != "agent")
+    return any(title.startswith("ray::") and not title.startswith("ray::IDLE") for title in titles)
 
 
 def has_lost_address(temp_dir: str, raylet: Process) -> bool:

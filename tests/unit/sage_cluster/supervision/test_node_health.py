@@ -3,23 +3,26 @@
 from __future__ import annotations
 
 import time
+from functools import partial
 from typing import Any
 
 import pytest
 
 from sage_cluster.config.schema import RecoveryConfig
+from sage_cluster.supervision import health
+from sage_cluster.supervision.hang_limits import HangLimits
 from sage_cluster.supervision.health import (
     Health,
     NodeEventQueue,
     NodeRecord,
     RepairAction,
-    assess_health,
     compute_backoff_seconds,
 )
 
 SETTINGS = RecoveryConfig(suspect_after=2.5, silent_after=4.0, hung_after=2.0)
 NOW = 1000.0
 ALIVE = {"abc": "ALIVE"}
+assess_health = partial(health.assess_health, limits=HangLimits(raylet=2, gcs=2, address=10))
 
 
 def beats(*running: str, **more: Any) -> dict[str, Any]:
@@ -39,6 +42,7 @@ def record(role: str = "worker", last: dict[str, Any] | None = None, **more: Any
     made = NodeRecord("worker-1", role, monitored_since=NOW - 60, **more)
     if last is not None:
         made.heartbeat, made.last_heartbeat_time = last, more.get("last_heartbeat_time", NOW - 0.5)
+        made.start_time_by_symptom = dict.fromkeys([last["health"], *last["stopped"]], made.unhealthy_since or NOW)
     return made
 
 

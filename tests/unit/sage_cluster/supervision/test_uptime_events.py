@@ -143,7 +143,7 @@ def test_a_lost_address_is_fenced_unless_it_returns_and_the_fence_is_not_its_cau
     node.beat()
     assert not node.incident.decided
     for _ in range(12):
-        node.beat(health="address lost")
+        node.beat(6, health="address lost")
     node.diagnose("ray error")
     assert (node.incident.action, node.incident.cause) == ("fence", "address changed")
 
