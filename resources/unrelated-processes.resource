@@ -56,13 +56,14 @@ Unrelated Processes Should Still Run On Node
     Should Be Empty    ${ended}    the stop ended unrelated processes: ${{ $ended.strip().replace("\n", ", ") }}
 
 Remove Unrelated Processes From Node
-    [Documentation]    Removes the processes and files of `Start Unrelated Processes On Node`, and any other Ray of that
-    ...    user.
+    [Documentation]    Removes the processes and files of `Start Unrelated Processes On Node`.
     ...
     ...    Fails if one of the processes outside Ray has already ended.
     ...    | Remove Unrelated Processes From Node | worker-1 |
     [Arguments]    ${node}
-    ${ray}=    Get Setting    remote.ray_command
     Run On Node    ${node}    kill $(tail -n 3 /tmp/bystanders | cut -d ' ' -f 1)    user=sage
-    Run On Node    ${node}    ${ray} stop --force    user=sage
+    # Each process of that Ray has a log open. 'ray stop' would end every Ray of the user.
+    ${end}=    Catenate    find /proc/[0-9]*/fd -lname '/tmp/another/session_*' 2>/dev/null | cut -d / -f 3 | sort -u
+    ...    | xargs -r kill -KILL || true
+    Run On Node    ${node}    ${end}    user=sage
     Run On Node    ${node}    rm -rf /tmp/another /tmp/bystanders '/tmp/(sd-pam)'    user=sage

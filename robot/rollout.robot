@@ -11,6 +11,7 @@ Test Teardown     Stop The Cluster And Delete Its Releases
 Test Timeout      6 minutes
 
 Test Tags         deployment    orchestration    destructive    may-skip:new-worker
+...               needs:dedicated-machine    may-skip:dedicated-machine
 
 
 *** Test Cases ***

@@ -15,6 +15,8 @@ Test Tags    training
 ...          may-skip:power
 ...          may-skip:cluster-link
 ...          may-skip:shared-directory
+...          needs:dedicated-machine
+...          may-skip:dedicated-machine
 
 
 *** Test Cases ***

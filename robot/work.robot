@@ -15,6 +15,7 @@ Test Teardown     Heal Faults And Stop The Workload
 Test Timeout      5 minutes
 
 Test Tags         work    orchestration    destructive    may-skip:power    may-skip:freeze    may-skip:cluster-link
+...               may-skip:dedicated-machine
 
 
 *** Variables ***

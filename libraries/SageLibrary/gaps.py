@@ -12,6 +12,8 @@ from sage_results.recording.verdict import InconclusiveError
 
 MAY_SKIP_TAG = "may-skip"
 """Declares every gap of a test. ``may-skip:NAME`` declares only the gaps with that name."""
+DEDICATED_MACHINE_TAG = "needs:dedicated-machine"
+"""Marks a test whose own commands change more of a node than the lab's Ray and directories."""
 MANAGERS_GAP, SUPERVISOR_GAP, DASHBOARD_GAP = "managers", "supervisor", "dashboard"
 FIX_BY_GAP = {
     MANAGERS_GAP: "test sage-cluster, the default of MANAGERS",
@@ -47,14 +49,18 @@ def advise_provider(capability: Capability) -> str:
 
 def is_declared(skip: SkipExecution) -> bool:
     """Return whether the running test accepts this skip. In a suite's setup or teardown, all its tests must."""
-    robot = running.EXECUTION_CONTEXTS.current
     if isinstance(skip, WrittenSkip):
         return True
-    if not robot:
-        return False
     accepting = [MAY_SKIP_TAG, *map(make_gap_tag, skip.names if isinstance(skip, GapError) else ())]
+    return has_any_tag(*accepting)
+
+
+def has_any_tag(*tags: str) -> bool:
+    """Return whether the running test has one of these tags. In a suite's setup or teardown, all its tests must."""
+    if not (robot := running.EXECUTION_CONTEXTS.current):
+        return False
     tests = [robot.test] if robot.test else list(robot.steps[0][0].parent.all_tests)
-    return all(any(tag.lower().replace(" ", "-") in accepting for tag in test.tags) for test in tests)
+    return all(any(tag.lower().replace(" ", "-") in tags for tag in test.tags) for test in tests)
 
 
 def make_undeclared_error(skip: SkipExecution) -> InconclusiveError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 
+from sage_lab.faults.agent import find_own_pids
 from sage_lab.faults.on_node.actor_faults import RAY_INTERNAL_PROCESS_NAMES
 from sage_lab.providers import Machine
 
@@ -21,12 +22,20 @@ exit 1
 """
 
 
+def list_own_processes(node: Machine, program: str = "") -> dict[str, str]:
+    """Return ``{pid: command line}`` of all processes or of one program. On a shared machine, only the lab's count."""
+    lines = node.run(["ps", *(["-C", program] if program else ["-e"]), "-o", "pid=,args=", "-ww"]).stdout.splitlines()
+    own_pids = find_own_pids(node)
+    rows = (line.strip().partition(" ") for line in lines)
+    return {pid: command for pid, _, command in rows if pid.isdigit() and (own_pids is None or int(pid) in own_pids)}
+
+
 def list_ray_worker_titles(node: Machine) -> list[str]:
     """Return the titles of the Ray worker processes on a node.
 
     A title is the name of a task, an actor or an actor method. An idle process has the title IDLE.
     """
-    command_lines = node.run(["ps", "-eo", "args="]).stdout.splitlines()
+    command_lines = list_own_processes(node).values()
     return [process.removeprefix(WORK).strip() for process in command_lines if process.startswith(WORK)]
 
 
@@ -37,14 +46,8 @@ def list_tasks_and_actors(node: Machine) -> list[str]:
 
 def find_application_processes(node: Machine) -> dict[str, str]:
     """Return ``{pid: process title}`` for the processes on a node that run an application's task or actor."""
-    processes = (
-        line.strip().partition(f" {WORK}") for line in node.run(["ps", "-eo", "pid=,args="]).stdout.splitlines()
-    )
-    return {
-        pid: title.strip()
-        for pid, ray_prefix, title in processes
-        if ray_prefix and pid.isdigit() and not re.match(NON_APPLICATION_TITLE_PATTERN, title)
-    }
+    titles = {pid: line.removeprefix(WORK) for pid, line in list_own_processes(node).items() if line.startswith(WORK)}
+    return {pid: title for pid, title in titles.items() if not re.match(NON_APPLICATION_TITLE_PATTERN, title)}
 
 
 def has_run_task_or_actor(node: Machine, ray_directory: str) -> bool:
@@ -78,7 +81,7 @@ def kill_replicas(node: Machine) -> None:
 
 def read_raylet_option(node: Machine, name: str) -> str:
     """Return the value of a command-line option of the node's raylet, or an empty string if no raylet is running."""
-    raylet_command_line = node.run(["ps", "-C", "raylet", "-o", "args=", "-ww"]).stdout
+    raylet_command_line = "\n".join(list_own_processes(node, "raylet").values())
     values = re.findall(rf" --{re.escape(name)}=(.*?)(?= --|$)", raylet_command_line, re.MULTILINE)
     return str(values[-1]).strip() if values else ""
 

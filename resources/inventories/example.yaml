@@ -6,7 +6,7 @@ known_hosts: ~/.ssh/known_hosts  # must know every machine: an unknown host key 
 become: sudo                     # how to be root: sudo (without a password), login (as root with the same key), none
 python: /opt/sage/bin/python     # the machines' Python that has Ray
 ray: /opt/sage/bin/ray
-temp_dir: /tmp/ray
+dedicated: false                 # true if nobody else uses the machines: faults may then fill their disks, and more
 machines:
   - name: head                   # the name is also the host, unless 'host' says otherwise
     role: head

@@ -13,6 +13,7 @@ from sage_lab.providers import Machine
 from sage_results.recording.verdict import InfraError
 from SageLibrary.application.packages import SITE_PACKAGES_DIRECTORY
 from SageLibrary.context import Context
+from SageLibrary.ray_processes import list_own_processes
 from SageLibrary.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import Driver
@@ -25,7 +26,7 @@ TIMEOUT_SECONDS = 30.0
 
 def is_gcs_running(context: Context) -> bool:
     head = context.lab.node("head")
-    return head.health().state == "running" and not head.run(["ps", "-C", "gcs_server"]).returncode
+    return head.health().state == "running" and bool(list_own_processes(head, "gcs_server"))
 
 
 def clear_ray(context: Context, scope: Literal["services", "all"] | list[str]) -> None:

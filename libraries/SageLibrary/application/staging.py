@@ -114,7 +114,8 @@ class StagedApplication:
         ValueError if a secret is unset.
         """
         self._context = context
-        self.secrets = Secrets.load(sources.environment)
+        self._dependency_environ = get_dependency_environ(context, hides_password=True)
+        self.secrets = Secrets.load({**self._dependency_environ, **sources.environment})
         self.directory_name = directory_name = f"sage-application-{secrets.token_hex(4)}"
         self._staging_directory = f"/var/tmp/{directory_name}"
         self._shared_directory = f"{os.environ.get(LAB_SHARED_DIR_ENV_VAR) or SHARED_DIRECTORY}/{directory_name}"
@@ -134,7 +135,6 @@ class StagedApplication:
                 "shared directory",
             )
         shared_dir_environ = {SHARED_DIR_ENV_VAR: self._shared_directory} if self.has_shared_directory else {}
-        self._dependency_environ = get_dependency_environ(context)
         self.environment = {
             **shared_dir_environ,
             **self._dependency_environ,

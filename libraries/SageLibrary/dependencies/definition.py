@@ -43,16 +43,22 @@ class Dependency:
     client_command: str = "sh -e"
     """A shell command that reads the content of ``init_file`` from standard input and executes it."""
     init_file: Path | None = None
+    login_template: str = ""
+    """The start of the URL with a password, if the commands can require the one in $PASSWORD."""
 
     @property
     def debian_package(self) -> str:
         program = Path(self.program).name
         return DEBIAN_PACKAGE_BY_PROGRAM.get(program, program)
 
-    def build_env_vars(self, host: str) -> dict[str, str]:
-        """Return the environment variables that tell an application this server's host, port and URL."""
+    def build_env_vars(self, host: str, password: str = "") -> dict[str, str]:
+        """Return the environment variables that tell an application this server's host, port, URL and password."""
         env_var_prefix, url = self.name.upper().replace("-", "_"), self.url_template.format(host=host, port=self.port)
-        return {f"{env_var_prefix}_HOST": host, f"{env_var_prefix}_PORT": str(self.port), f"{env_var_prefix}_URL": url}
+        values = {"HOST": host, "PORT": str(self.port), "URL": url}
+        if password:
+            login = self.login_template.format(password=password)
+            values |= {"URL": login + url[url.rindex(f"{host}:") :], "PASSWORD": password}
+        return {f"{env_var_prefix}_{name}": value for name, value in values.items()}
 
 
 POSTGRESQL = Dependency(
@@ -64,8 +70,9 @@ POSTGRESQL = Dependency(
     # Remove the lock files, because after a reboot the pid that they contain may belong to another process.
     prepare_command="""
         if [ ! -d data ]; then
-            initdb -D data -U postgres -A trust -E UTF8 --no-locale
-            printf 'host all all %s/32 trust\\n' $CLIENTS >data/pg_hba.conf
+            initdb -D data -U postgres -A trust -E UTF8 --no-locale ${PASSWORD:+--pwfile="$0.password"}
+            method=${PASSWORD:+scram-sha-256}
+            printf "host all all %s/32 ${method:-trust}\\n" $CLIENTS >data/pg_hba.conf
             echo 'dynamic_shared_memory_type = mmap' >>data/postgresql.conf
             sync data/*.conf
         fi
@@ -73,15 +80,19 @@ POSTGRESQL = Dependency(
     """,
     readiness_command='pg_isready -h "$HOST" -p "$PORT" -U postgres',
     client_command='psql -h "$HOST" -p "$PORT" -U postgres -q -v ON_ERROR_STOP=1',
+    login_template="postgresql://postgres:{password}@",
 )
 REDIS = Dependency(
     "redis",
     "redis-server",
-    'redis-server --bind "$HOST" --port "$PORT" --protected-mode no --appendonly yes --appendfsync always',
+    'redis-server ${PASSWORD:+./redis.conf} --bind "$HOST" --port "$PORT" '
+    "--protected-mode no --appendonly yes --appendfsync always",
     6379,
     "redis://{host}:{port}/0",
+    prepare_command='[ -z "$PASSWORD" ] || echo "requirepass $PASSWORD" >redis.conf',
     readiness_command='redis-cli -h "$HOST" -p "$PORT" ping | grep -E "PONG|NOAUTH"',
     client_command='redis-cli -h "$HOST" -p "$PORT" --pipe',
+    login_template="redis://:{password}@",
 )
 BUILT_IN_DEPENDENCIES = {dependency.name: dependency for dependency in (POSTGRESQL, REDIS)}
 
@@ -107,6 +118,8 @@ def create_dependency(name: str, command: str = "", port: int | None = None, ini
             command=command or built_in_dependency.command,
             port=port or built_in_dependency.port,
             init_file=init_file_path,
+            # Redis takes its password from our command, and PostgreSQL from its data.
+            login_template="" if command and built_in_dependency is REDIS else built_in_dependency.login_template,
         )
     if not program or not port:
         hint = format_suggestion(name, BUILT_IN_DEPENDENCIES)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import secrets
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -17,15 +18,21 @@ from sage_results.recording.advice import append_advice
 from sage_results.recording.verdict import ApplicationError, InfraError
 from SageLibrary.dependencies.connections import ByteCountsByClient, parse_connection_byte_counts
 from SageLibrary.dependencies.definition import Dependency
+from SageLibrary.redaction import register_secret
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 
 SHELL_PREAMBLE = """
 umask 077; mkdir -p "$0"; cd "$0"
 PATH="$PATH:/usr/sbin:$(printf '%s\\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)"
+PASSWORD=
+[ ! -e "$0.password" ] || { PASSWORD=$(cat "$0.password"); export REDISCLI_AUTH="$PASSWORD" PGPASSWORD="$PASSWORD"; }
+export PASSWORD
 """
 """The setup that precedes every shell command. It extends PATH, which on Debian omits the PostgreSQL server."""
 START_SCRIPT = """rm -f exited; setsid sh -c 'sh -c "$0" || touch exited' "$1" </dev/null >>server.log 2>&1 &"""
 PORT_CHECK_SCRIPT = """ss -Htln "sport = :$PORT" | grep -qF -e "$HOST:" -e "$HOST]:" -e "0.0.0.0:$PORT" -e "*:$PORT\""""
+PASSWORD_VARIABLE = "_SAGE_DEPENDENCY_PASSWORD"  # noqa: S105 - a variable's name
+"""The variable of this process with the servers' password. Applications get it like any other secret."""
 
 
 class DependencyServer:
@@ -38,6 +45,11 @@ class DependencyServer:
         self._lab, self._timeout = lab, timeout
         self.node, self.dependency = node, dependency
         self._directory = f"{dependency_faults.DEPENDENCIES_DIRECTORY}/{dependency.name}"
+        self.password = ""
+        """The server's password. It has one on existing machines, whose network is not isolated."""
+        if lab.provider == "static" and dependency.login_template:
+            self.password = os.environ.setdefault(PASSWORD_VARIABLE, secrets.token_hex(16))
+            register_secret(self.password)
 
     def __str__(self) -> str:
         return f"the dependency {self.dependency.name} on {self.node.name}"
@@ -56,6 +68,8 @@ class DependencyServer:
             raise InfraError(append_advice(f"{self} needs the program {dependency.program}, which is missing", advice))
         if not self._run_shell(PORT_CHECK_SCRIPT).returncode:
             raise ApplicationError(f"{self} cannot start: port {dependency.port} is taken; choose another with port=")
+        if self.password and (result := self._run_shell('cat >"$0.password"', stdin=self.password)).returncode:
+            raise InfraError(f"the password of {self} cannot be written: {result.stderr.strip()}")
         if problem := self._try_start():
             advice = "its command has to listen on $HOST and $PORT; a slow start needs a longer timeout="
             raise ApplicationError(append_advice(f"{self} did not start: {problem}", advice))
@@ -94,7 +108,8 @@ class DependencyServer:
         """Kill the server and delete its data."""
         with suppress(NodeStateError):
             self._kill()
-            self.node.run(["rm", "-rf", "--", self._directory, f"{self._directory}.saved"], user="sage")
+            paths = [self._directory + suffix for suffix in ("", ".saved", ".password")]
+            self.node.run(["rm", "-rf", "--", *paths], user="sage")
 
     def read_connection_byte_counts(self) -> ByteCountsByClient:
         """Return the number of bytes transferred over each client connection to this server.

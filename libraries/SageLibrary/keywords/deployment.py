@@ -21,10 +21,6 @@ from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import format_for_message
 from SageLibrary.wheels import download_wheels
 
-DEPLOY_DIRECTORY = "/home/sage/.sage/deploy"
-CURRENT_RELEASE_LINK = f"{DEPLOY_DIRECTORY}/current"
-RELEASES_DIRECTORY = f"{DEPLOY_DIRECTORY}/releases"
-NODE_CONFIG_LINK = "/home/sage/.sage/config.yaml"  # a link into the release
 BYTES_PER_MEGABYTE = 1_000_000
 DUMMY_CACHE_ENTRY_COUNT = 30
 """The number of dummy packages to put into the deployment cache. It exceeds the cache's limit on purpose."""
@@ -236,14 +232,13 @@ class DeploymentKeywords(Component):
 
     @keyword
     def remove_every_release(self) -> None:
-        """Deletes all deployed releases from every node, including spares. Meant for teardowns. Fails if a node is off.
+        """Deletes the lab's releases from every node, including spares. Meant for teardowns. Fails if a node is off.
 
         | Remove Every Release |
         """
         for node in self.context.lab.nodes:
-            self._run_as_cluster_user(
-                node.name, f"rm -rf {DEPLOY_DIRECTORY}; test -e {NODE_CONFIG_LINK} || rm -f {NODE_CONFIG_LINK}"
-            )
+            link = f"{node.sage_home}/config.yaml"  # it points into the release
+            self._run_as_cluster_user(node.name, f"rm -rf {node.sage_home}/deploy; test -e {link} || rm -f {link}")
 
     @keyword
     def get_current_release(self, node: NodeName) -> str:
@@ -251,7 +246,9 @@ class DeploymentKeywords(Component):
 
         | ${release}= | Get Current Release | worker-1 |
         """
-        return Path(self._run_as_cluster_user(node, f"readlink {CURRENT_RELEASE_LINK} || true").strip()).name
+        return Path(
+            self._run_as_cluster_user(node, f"readlink {self._get_deploy_dir(node)}/current || true").strip()
+        ).name
 
     @keyword(tags=[CHECK_TAG])
     def deployed_release_should_be(self, node: NodeName, release: str) -> None:
@@ -264,7 +261,9 @@ class DeploymentKeywords(Component):
         if actual != release:
             raise AssertionError(f"the release of {node} was '{actual}', should be '{release}'")
         incomplete_releases = self._run_as_cluster_user(
-            node, f"for d in {RELEASES_DIRECTORY}/*/; do test ! -d $d || test -e $d/manifest.json || echo $d; done"
+            node,
+            f"for d in {self._get_deploy_dir(node)}/releases/*/; "
+            "do test ! -d $d || test -e $d/manifest.json || echo $d; done",
         ).split()
         if incomplete_releases:
             raise AssertionError(
@@ -281,7 +280,9 @@ class DeploymentKeywords(Component):
         """
         require_at_least_one_node(nodes)
         for node in nodes:
-            output = self._run_as_cluster_user(node, f"{CURRENT_RELEASE_LINK}/bin/{shlex.quote(command)}").strip()
+            output = self._run_as_cluster_user(
+                node, f"{self._get_deploy_dir(node)}/current/bin/{shlex.quote(command)}"
+            ).strip()
             if output != text:
                 raise AssertionError(f"the output of '{command}' on {node} was '{output}', should be '{text}'")
 
@@ -294,7 +295,8 @@ class DeploymentKeywords(Component):
         require_at_least_one_node(nodes)
         python = shlex.quote(str(self.context.cluster.config.get("remote.python_path")))
         for node in nodes:
-            self._run_as_cluster_user(node, f"PYTHONPATH={CURRENT_RELEASE_LINK}/site {python} -c 'import {module}'")
+            site = f"{self._get_deploy_dir(node)}/current/site"
+            self._run_as_cluster_user(node, f"PYTHONPATH={site} {python} -c 'import {module}'")
 
     def _select_project(self, project: Path) -> None:
         self._project_path = project
@@ -315,6 +317,9 @@ class DeploymentKeywords(Component):
         directory = projects_directory / f"{len(list(projects_directory.iterdir())) + 1:03}"
         directory.mkdir()
         return directory
+
+    def _get_deploy_dir(self, node: str) -> str:
+        return f"{self.context.lab.node(node).sage_home}/deploy"
 
     def _run_as_cluster_user(self, node: str, command: str) -> str:
         return self.shell_on(node, command, "sage")

@@ -14,6 +14,8 @@ from sage_cluster import NodeState
 from sage_cluster.supervision.incidents import UNHEALTHY_STATES
 from sage_lab import Capability
 from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all
+from sage_lab.faults.agent import call_on_node
+from sage_lab.faults.on_node.process_faults import kill_own_processes
 from sage_results.recording.verdict import DeadlineError
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
@@ -108,6 +110,9 @@ class FaultKeywords(Component):
 
         The duration ``lasting`` is counted from the moment when the fault takes full effect, for example once the disk
         has filled up. The same applies to the other keywords that inject a fault for a given time.
+
+        The supervisor kills a hung process only after about a minute. For a shorter row, first run
+        ``Configure  recovery.hung_after  2``.
 
         | Fault Should Be Repaired | raylet killed | one worker | 0 s | noticed=2 s | repaired=60 s |
         """
@@ -324,13 +329,17 @@ class FaultKeywords(Component):
     def kill_cluster_processes_on(self, *nodes: NodeName) -> None:
         """Kills all processes of the cluster's user on these nodes with SIGKILL, leaving their files behind.
 
-        Fails if one of them is still there after five seconds. A supervisor may start new ones at once.
+        Fails if one of them is still there after five seconds. A supervisor may start new ones at once. On existing
+        machines that are not dedicated, only the lab's Ray is killed.
 
         | Kill Cluster Processes On | worker-1 | worker-2 |
         """
         victims = {node: cluster_processes(self.context.lab, node) for node in nodes}
         for node in nodes:
-            self.run_on(node, ["sh", "-c", KILL_USER_PROCESSES_SCRIPT], "sage", KILL_SCRIPT_TIMEOUT_SECONDS)
+            if self.context.lab.node(node).own_ray_directories is None:
+                self.run_on(node, ["sh", "-c", KILL_USER_PROCESSES_SCRIPT], "sage", KILL_SCRIPT_TIMEOUT_SECONDS)
+            else:
+                call_on_node(self.context.lab, node, kill_own_processes, {})
         for node in nodes:  # a killed process takes a moment to exit
             assert_processes_ended(self.context.lab, node, victims[node])
 

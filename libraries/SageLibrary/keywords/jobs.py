@@ -101,7 +101,7 @@ class DriverScriptKeywords(Component):
 
         | Start Driver Script | sum_with_retries.py |
         """
-        self.shell_on("head", "rm -f /tmp/job.*", "sage")  # suites signal a script with files such as /tmp/job.enough
+        self.shell_on("head", "rm -f /tmp/job.enough", "sage")  # suites end a script with this file
         driver = self._start_driver(script, *arguments)
         if not driver.await_output(
             lambda progress: "running" in progress.output + progress.errors, scale_seconds(DRIVER_START_TIMEOUT_SECONDS)

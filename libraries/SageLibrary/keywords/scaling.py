@@ -17,6 +17,7 @@ from SageLibrary.blame import make_operation_error
 from SageLibrary.gaps import MANAGERS_GAP, GapError, WrittenSkip
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
+from SageLibrary.ray_processes import list_own_processes
 from SageLibrary.steps.members import configure_workers
 from SageLibrary.tags import CHECK_TAG
 from SageLibrary.waiting import POLL_SECONDS, format_for_message, scale_seconds
@@ -45,9 +46,7 @@ class ScalingKeywords(Component):
         | Stop And Remove All Workers Except | worker-1 | worker-2 |
         """
         other_nodes = [node.name for node in self.context.lab.nodes if node.role != "head" and node.name not in workers]
-        nodes_to_stop = [
-            name for name in other_nodes if self.context.lab.run(name, ["ps", "-C", "raylet"]).returncode == 0
-        ]
+        nodes_to_stop = [name for name in other_nodes if list_own_processes(self.context.lab.node(name), "raylet")]
         if nodes_to_stop:
             configure_workers(self.context, *workers, *nodes_to_stop)
             result = self.context.cluster.workers.stop_workers(names=nodes_to_stop)

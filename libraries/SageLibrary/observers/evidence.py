@@ -13,6 +13,9 @@ from sage_cluster.operations.journal import Journal
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab, LabError
 from sage_lab.faults import events as fault_events
+from sage_lab.faults.agent import find_own_pids
+from sage_lab.files import RAY_TEMP_DIRECTORY
+from sage_lab.providers import Machine
 from sage_results.recording.invocation import mask_secret
 from sage_results.report.failures import LOG_HEADER_PREFIX, TEST_START_MARKER, UNIX_TIME_HEADER_PREFIX
 from sage_results.report.levels import HEALTH_POLL_REGEX
@@ -35,19 +38,19 @@ COMMAND_BY_EVIDENCE_FILE = {
     "kernel.txt": "dmesg --ctime | tail -n 100",
     "disk.txt": "df -h / /dev/shm /tmp; ls -laR /tmp | head -n 200",
     "ray_logs.txt": f'date -d "{{seconds}} seconds ago" '
-    f'"+{LOG_HEADER_PREFIX}%F %T {TEST_START_MARKER}%n{UNIX_TIME_HEADER_PREFIX}%s"; cd /tmp/ray; '
+    f'"+{LOG_HEADER_PREFIX}%F %T {TEST_START_MARKER}%n{UNIX_TIME_HEADER_PREFIX}%s"; cd "$0" || exit; '
     "find -path '*/session_2*/logs/*' -type f -newermt '{seconds} seconds ago' -printf '%P\\n' | "
     "grep -E '(out|err|log)$' | sort | while read -r log; "
     f'do [ -s "$log" ] && date -r "$log" "+{LOG_HEADER_PREFIX}%F %T $log" && {LOG_TAIL_COMMAND}; done; true',
 }
 OWN_COMMAND_BY_EVIDENCE_FILE = {
     "processes.txt": "ps -eo pid,ppid,user,stat,etimes,rss,comm --forest; echo; "
-    """ps -U "$(id -u)" -ww -o pid,args | grep -E '/[r]ay/|[r]ay::'; true""",
-    "disk.txt": 'df -h / /dev/shm /tmp; find /tmp -user "$(id -u)" -ls 2>/dev/null | head -n 200',
+    """ps -U "$(id -u)" -ww -o pid,args | grep -E '/[r]ay/|[r]ay::' | grep -E '^ *({pids}) '; true""",
+    "disk.txt": 'df -h / /dev/shm /tmp; find "$0" -user "$(id -u)" -ls 2>/dev/null | head -n 200',
     "ray_logs.txt": COMMAND_BY_EVIDENCE_FILE["ray_logs.txt"].replace("-type f", '-type f -user "$(id -u)"'),
 }
-"""The commands for existing machines, which other people use too. They run as the cluster's user, and show only that
-user's files and the command lines of that user's Ray.
+"""The commands for existing machines, which other people use too. They run as the cluster's user, and show only the
+files and command lines of the lab's Ray.
 """
 
 
@@ -83,9 +86,13 @@ def collect(
             try:
                 command = own_commands.get(name, COMMAND_BY_EVIDENCE_FILE[name])
                 script = command.replace("{seconds}", f"{time.monotonic() - start_time + 1:.0f}")
+                machine = lab.node(node)
+                if "{pids}" in script:
+                    pids = find_own_pids(machine)
+                    script = script.replace("{pids}", "[0-9]+" if pids is None else "|".join(map(str, [0, *pids])))
                 result = lab.run(
                     node,
-                    ["sh", "-c", script],
+                    ["sh", "-c", script, _get_ray_directory(machine)],
                     user="sage" if name in own_commands else "root",
                     timeout=EVIDENCE_COMMAND_TIMEOUT_SECONDS,
                 )
@@ -99,6 +106,15 @@ def collect(
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(collect_from_node, [node.name for node in lab.nodes]))
+
+
+def _get_ray_directory(machine: Machine) -> str:
+    """Return the directory with the logs of the lab's Ray. Raises LabError if the lab has none on a shared machine."""
+    if (directories := machine.own_ray_directories) is None:
+        return RAY_TEMP_DIRECTORY
+    if not directories:
+        raise LabError("the lab's configuration names no temp_dir", where=machine.name, fix="set one for evidence")
+    return directories[0]
 
 
 def _shorten_process_line(line: str) -> str:

@@ -17,7 +17,7 @@ from SageLibrary.arguments.vocabulary import format_suggestion
 from SageLibrary.context import Context
 from SageLibrary.dependencies.connections import ByteCountsByClient, has_traffic
 from SageLibrary.dependencies.definition import Dependency
-from SageLibrary.dependencies.server import DependencyServer
+from SageLibrary.dependencies.server import PASSWORD_VARIABLE, DependencyServer
 
 
 def start_dependency(context: Context, dependency: Dependency, node: str, timeout: timedelta) -> None:
@@ -41,10 +41,17 @@ def start_dependency(context: Context, dependency: Dependency, node: str, timeou
     context.cleanups.add(lambda: context.dependencies.pop(dependency.name))
 
 
-def get_dependency_environ(context: Context) -> dict[str, str]:
-    """Return the addresses of all dependencies as environment variables."""
+def get_dependency_environ(context: Context, *, hides_password: bool = False) -> dict[str, str]:
+    """Return the addresses of all dependencies as environment variables.
+
+    With ``hides_password``, they name the password as an application names a secret.
+    """
+    placeholder = f"{{{{env.{PASSWORD_VARIABLE}}}}}" if hides_password else ""
     variables_per_server = (
-        server.dependency.build_env_vars(server.node.cluster_address) for server in context.dependencies.values()
+        server.dependency.build_env_vars(
+            server.node.cluster_address, server.password and (placeholder or server.password)
+        )
+        for server in context.dependencies.values()
     )
     return {name: value for variables in variables_per_server for name, value in variables.items()}
 

@@ -15,8 +15,10 @@ from importlib import import_module
 from typing import TypeVar
 
 from sage_lab.faults.errors import NodeRefusedError
-from sage_lab.faults.on_node import main, network_faults, observe
+from sage_lab.faults.on_node import main, network_faults, observe, ownership
 from sage_lab.lab import Lab
+from sage_lab.model import Completed
+from sage_lab.providers import Machine
 
 Request = TypeVar("Request")
 Response = TypeVar("Response", bound=Mapping[str, object])
@@ -48,8 +50,27 @@ def call_on_node(
 
     Raises NodeRefusedError if the node reports a problem or returns no result. Errors of ``Lab.run`` propagate.
     """
-    argv = [lab.node(node).python, "-I", "-S", "-", f"{function.__module__}.{function.__name__}", json.dumps(request)]
+    argv = _build_command(lab.node(node), function, request)
     result = lab.run(node, argv, stdin=build_node_program(function.__module__, extra_module))
+    return _read_response(node, function, result)
+
+
+def find_own_pids(node: Machine) -> set[int] | None:
+    """Return the pids of the lab's Ray on a shared machine, or None if the whole machine is the lab's."""
+    if node.own_ray_directories is None:
+        return None
+    function = observe.list_cluster_processes
+    result = node.run(_build_command(node, function, {}), stdin=build_node_program(function.__module__, ""))
+    return {pid for pid, _ in _read_response(node.name, function, result)["processes"]}
+
+
+def _build_command(node: Machine, function: Callable[[Request], Response], request: Request) -> list[str]:
+    directories = node.own_ray_directories
+    prefix = [] if directories is None else ["env", f"{ownership.DIRECTORIES_VARIABLE}={json.dumps(directories)}"]
+    return [*prefix, node.python, "-I", "-S", "-", f"{function.__module__}.{function.__name__}", json.dumps(request)]
+
+
+def _read_response(node: str, function: Callable[[Request], Response], result: Completed) -> Response:
     for line in result.stdout.splitlines():
         if line.startswith(RESULT_LINE_PREFIX):
             response: Response = json.loads(line[len(RESULT_LINE_PREFIX) :])
@@ -94,7 +115,8 @@ def _collect_module_sources(module: str, sources: dict[str, str]) -> None:
 def cluster_processes(lab: Lab, node: str) -> list[tuple[int, str]]:
     """List a node's processes that run under the cluster's user account, as (pid, name) pairs.
 
-    Processes of the SSH server are left out. Raises the same errors as `call_on_node`.
+    Processes of the SSH server are left out, and on a shared machine all but the lab's Ray.
+    Raises the same errors as `call_on_node`.
     """
     return [(pid, name) for pid, name in call_on_node(lab, node, observe.list_cluster_processes, {})["processes"]]
 

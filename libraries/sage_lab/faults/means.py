@@ -5,12 +5,15 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from pathlib import PurePosixPath
 
 from sage_lab.faults.agent import Response, call_on_node
+from sage_lab.faults.errors import FaultOptionError
 from sage_lab.faults.kinds import Options, Plan
 from sage_lab.faults.on_node import main
 from sage_lab.faults.on_node.effect import Effect
 from sage_lab.faults.on_node.protocol import EffectRequest
+from sage_lab.files import RAY_TEMP_DIRECTORY
 from sage_lab.lab import Lab
 
 NodeProbe = Callable[[Lab, str, Plan], str]
@@ -86,6 +89,26 @@ class OnNodeInjector:
         """
         del lab, node, fault, targets, options
         return {}
+
+
+@dataclass(frozen=True)
+class TempDirInjector(OnNodeInjector):
+    """Injects a fault into the option ``directory``. On a shared machine, that must be a temp dir of the lab's Ray."""
+
+    def _get_extra_parameters(
+        self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options
+    ) -> Plan:
+        del fault, targets
+        directories, directory = lab.node(node).own_ray_directories, str(PurePosixPath(options["directory"]))
+        if directories is None or directory in directories:
+            return {}
+        if directories and directory == RAY_TEMP_DIRECTORY:  # the option's default
+            return {"directory": directories[0]}
+        raise FaultOptionError(
+            f"{directory} is not a temp_dir of the lab's configuration, and others use this machine",
+            where=node,
+            fix="leave the option out, or write 'dedicated: true' in the inventory",
+        )
 
 
 @dataclass(frozen=True)

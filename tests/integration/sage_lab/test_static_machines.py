@@ -197,9 +197,9 @@ def test_a_lab_goes_down_though_a_machine_with_a_fault_is_gone(machines: Lab, in
         machines.node("new-worker").power_on()
     assert "left as it is: 'unwritable temp dir' on new-worker: the machine does not answer" in output
     assert not (machines.directory.parent / name).exists()
-    there = "test ! -e /tmp/ray || test -w /tmp/ray"
+    there = 'for path in /tmp/sage-lab-*; do test ! -e "$path" || test -w "$path" || exit; done'
     assert machines.run("worker-1", ["sh", "-c", there], user="sage").returncode == 0, "the other one is healed"
-    machines.run("new-worker", ["rm", "-rf", "/tmp/ray"])  # its lease ended with its power
+    machines.run("new-worker", ["sh", "-c", "rm -rf /tmp/sage-lab-*"])  # its lease ended with its power
 
 
 def test_a_command_that_takes_too_long_ends_no_other(machines: Lab, inventory: Path, name: str) -> None:
@@ -307,3 +307,36 @@ def test_up_warns_of_a_dashboard_that_an_earlier_cluster_left_open(machines: Lab
     finally:
         machines.run("head", ["sh", "-c", f"kill {pid}"])
     assert f"lab {name}: port 8265 of head is open to the network" in output
+
+
+def test_a_lab_hits_its_own_ray_and_spares_its_neighbours(machines, inventory, name, tmp_path):
+    def shell(script, user="sage"):
+        done = machines.run("worker-1", ["sh", "-ec", script], user=user, timeout=90)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    session = "/tmp/ray/session_2026-01-02_10-00-00_000001_77"
+    files = f"{session}/model.bin ~sage/.sage/deploy/mine ~sage/.sage/environments/mine"
+    shell(f'for file in {files}; do mkdir -p "$(dirname $file)"; echo weights >$file; done')
+    shell(f"chown -R 65534 {session}", "root")
+    shell(
+        f"RAY_AUTH_MODE=disabled {BIN}/ray start --head --port 7001 --num-cpus 0 --include-dashboard false "
+        "--include-log-monitor=false --no-monitor --object-store-memory 80000000 --dashboard-agent-listen-port 7002 "
+        "--min-worker-port 30000 --max-worker-port 30100 >/tmp/second.log 2>&1 </dev/null"
+    )
+    neighbours = ",".join(shell("ps -C raylet,gcs_server -o pid=").split())
+    try:
+        taken = static_machines.inventory(machines, tmp_path / "default.yaml", temp_dir="/tmp/ray")
+        assert "every other Ray" in up(machines, taken, name, status=1)
+        up(machines, inventory, name)
+        suite = Path(__file__).with_name("static_neighbours.robot")
+        robot = [str(BIN / "robot"), "--outputdir", str(tmp_path), "--variable", "WORKER_COUNT:1", str(suite)]
+        output = inside(
+            machines, "env", "-u", "SAGE_CONFIG", "-u", "SAGE_LAB_PROVIDER", f"SAGE_LAB={name}", *robot, timeout=400
+        )
+        assert "6 tests, 3 passed, 0 failed, 3 skipped" in output
+        assert len(set(shell(f"ps -p {neighbours} -o pid=,state= | grep -v '[TZ]'").splitlines())) == 2
+        assert shell(f"cat {files}; test -S /tmp/ray/session_latest/sockets/raylet") == "weights\n" * 3
+    finally:
+        shell(f"{BIN}/ray stop --force")
+        shell("rm -rf /tmp/ray ~sage/.sage/deploy ~sage/.sage/environments", "root")

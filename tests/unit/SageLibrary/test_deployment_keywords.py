@@ -5,14 +5,12 @@ import subprocess
 import pytest
 
 from sage_cluster import NodeResult, OperationResult
-from SageLibrary.keywords import deployment
 from SageLibrary.keywords.deployment import DeploymentKeywords
 
 
 def test_a_node_without_releases_has_no_partial_release(context, tmp_path, monkeypatch):
-    monkeypatch.setattr(deployment, "RELEASES_DIRECTORY", tmp_path / "releases")
-    monkeypatch.setattr(deployment, "CURRENT_RELEASE_LINK", tmp_path / "current")
     keywords = DeploymentKeywords(context)
+    monkeypatch.setattr(keywords, "_get_deploy_dir", lambda _: tmp_path)
     monkeypatch.setattr(
         keywords, "_run_as_cluster_user", lambda _, command: subprocess.check_output(["sh", "-c", command], text=True)
     )

@@ -32,16 +32,17 @@ def find_marks(directory):
 
 def save_evidence(directory, configuration, provider):
     def run(node, argv, *, user, timeout):
-        script = argv[-1].replace("/tmp", str(directory / "node")).replace("dmesg", "true")
-        return subprocess.run(["sh", "-c", script], capture_output=True, text=True, timeout=timeout, check=False)
+        words = [word.replace("/tmp", str(directory / "node")).replace("dmesg", "true") for word in argv]
+        return subprocess.run(words, capture_output=True, text=True, timeout=timeout, check=False)
 
     (config_path := directory / "config.yaml").write_text(configuration)
     (logs := directory / "node/ray/session_2026/logs").mkdir(parents=True)
     leak = "line 1 has marked-env and marked-export\n" if configuration == CONFIGURATION else ""
     for path in (logs / "raylet.out", EventLogPaths.for_lab(config_path, directory).journal):
         path.write_text(leak)
-    nodes = [SimpleNamespace(name="head")]
+    nodes = [SimpleNamespace(name="head", own_ray_directories=None)]
     lab = SimpleNamespace(nodes=nodes, run=run, provider=provider, config_path=config_path, directory=directory)
+    lab.node = lambda _: nodes[0]
     collect(lab, results := directory / "results", time.monotonic() - 60, ["processes.txt", "disk.txt", "ray_logs.txt"])
     copy_config_and_supervisor_log(lab, results)
     copy_event_logs(lab, results)

@@ -38,7 +38,7 @@ class OneAnswer:
         self.ray_version = "2.61.0"
         self.get_results_directory = lambda: results
         self.run = lambda *_, **__: ended
-        self.node = lambda name: SimpleNamespace(role=name, python="python3")
+        self.node = lambda name: SimpleNamespace(role=name, python="python3", run=self.run, own_ray_directories=None)
         self.cluster = SimpleNamespace(config={"head.temp_dir": "/tmp/of the head"})
         self.ray_directory = partial(Context.ray_directory, cast("Context", self))
 
@@ -114,7 +114,7 @@ def test_ray_started_by_hand_is_started_as_the_managers_start_it(tmp_path: Path)
 
 
 def test_what_managers_cannot_be_told_is_not_asked_of_them(tmp_path: Path) -> None:
-    lab = OneAnswer(tmp_path, Completed((), 0, "raylet with the list node:head,1.0,CPU,2,memory,9", ""))
+    lab = OneAnswer(tmp_path, Completed((), 0, "7 raylet with the list node:head,1.0,CPU,2,memory,9", ""))
     values = {"head.host": "head", "head.num_cpus": 1, "head.ray_args": []}
     # Of other managers only those calls are used that docs/commands.md names.
     lab.cluster = SimpleNamespace(config=SimpleNamespace(get=values.get, get_workers_ssh_hosts=list))

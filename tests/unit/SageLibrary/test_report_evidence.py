@@ -137,7 +137,11 @@ def test_polls_do_not_displace_the_other_lines_of_a_log(tmp_path: Path) -> None:
     lab = cast(
         "Lab",
         SimpleNamespace(
-            nodes=[SimpleNamespace(name="head")], run=run, provider="uml", config_path=tmp_path / "config.yaml"
+            nodes=[SimpleNamespace(name="head")],
+            node=lambda _: SimpleNamespace(own_ray_directories=None),
+            run=run,
+            provider="uml",
+            config_path=tmp_path / "config.yaml",
         ),
     )
     collect(lab, tmp_path, time.monotonic() - 60, [failures.RAY_LOGS_FILE_NAME])

@@ -50,10 +50,16 @@ class BusyNode(LabNode):
     """Runs these processes."""
 
     processes: tuple[str, ...] = ()
+    own_ray_directories = None
 
     def run(self, argv: list[str]) -> Completed:
         assert argv[0] == "ps"
-        return Completed(tuple(argv), 0, "\n".join(self.processes), "")
+        return Completed(tuple(argv), 0, "\n".join(f"{pid:5} {line}" for pid, line in enumerate(self.processes)), "")
+
+
+def test_the_tasks_of_a_neighbour_are_no_work(monkeypatch):
+    monkeypatch.setattr("SageLibrary.ray_processes.find_own_pids", lambda _: {1})
+    assert list_tasks_and_actors(BusyNode("head", "head", "c", "h", processes=("ray::theirs", "ray::ours"))) == ["ours"]
 
 
 def test_the_busiest_worker_is_the_one_on_which_ray_executes_most() -> None:

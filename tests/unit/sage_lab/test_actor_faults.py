@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import psutil
 import pytest
 
-from sage_lab.faults.on_node import processes
+from sage_lab.faults.on_node import ownership, processes
 from sage_lab.faults.on_node.actor_faults import ActorSignalEffect
 from sage_lab.faults.on_node.effect import CannotApplyFaultError
 
@@ -32,7 +32,7 @@ def pids(tmp_path, monkeypatch):
             process.stdout.readline()
             started.append(process.pid)
         monkeypatch.setattr(
-            processes, "find_by_role", lambda _: [[pid, processes.read_start_time(pid)] for pid in started]
+            ownership, "find_by_role", lambda _: [[pid, processes.read_start_time(pid)] for pid in started]
         )
         yield started
 

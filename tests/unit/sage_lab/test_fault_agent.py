@@ -63,6 +63,7 @@ class NodeHere(Lab):
         return self
 
     python = sys.executable
+    own_ray_directories = None
 
     def run(self, node: str, argv: list[str], **more: object) -> Completed:  # type: ignore[override]
         done = subprocess.run(argv, input=str(more["stdin"]), capture_output=True, text=True, check=False)

@@ -141,21 +141,21 @@ def test_another_ray_is_refused_where_the_lab_does_not_install_it(provider: str)
 
 def test_the_configurations_name_each_machine_as_the_inventory_does(tmp_path: Path) -> None:
     read = Inventory.load(write(tmp_path, TOP + "ray: /r\npython: /p\nnum_cpus: 3\n" + MACHINES))
-    config = yaml.safe_load(files.render_sage_config_from_inventory(read))
+    config = yaml.safe_load(files.render_sage_config_from_inventory(read, {"temp_dir": "/tmp/own", "num_cpus": "1"}))
     assert config["head"] == {
         "host": "127.0.0.1",
         "ssh_port": 22,
         "ray_command": "/r",
         "python_path": "/p",
         "dashboard_host": "127.0.0.1",
-        "temp_dir": "/tmp/ray",
+        "temp_dir": "/tmp/own",
         "num_cpus": 3,
     }
     assert config["ssh"]["workers"] == [{"host": "127.0.0.2", "port": 2222}]
     assert config["ssh"]["user"] == "me"
     assert config["remote"] == {"ray_command": "/r", "python_path": "/p"}
     (tmp_path / "lab").mkdir()
-    files.write_static_lab_configs(tmp_path / "lab", read)
+    files.write_static_lab_configs(tmp_path / "lab", read, {})
     assert "Host worker-1\n    HostName 127.0.0.2\n    Port 2222\n" in (tmp_path / "lab" / "ssh_config").read_text()
 
 

@@ -123,7 +123,12 @@ class ActivityMonitor:
             self._lab.node(node).python,
             [SAMPLER_SCRIPT, SAMPLER_SCRIPT.with_name("training_logs.py")],
             [SAMPLER_SCRIPT.name, NON_APPLICATION_TITLE_PATTERN, self._ray_directories[node], *arguments],
-            {"SAGE_SLOWDOWN": f"{scale_seconds(1):g}"},
+            {
+                "SAGE_SLOWDOWN": f"{scale_seconds(1):g}",
+                "_SAGE_OWN_RAY": ""
+                if self._lab.node(node).own_ray_directories is None
+                else self._ray_directories[node],
+            },
             workload_count=1,
             node=node,
         )

@@ -16,6 +16,7 @@ import re
 import sys
 import time
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 
 SAMPLE_INTERVAL_SECONDS = 0.05 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
@@ -23,6 +24,17 @@ TRAINING_INTERVAL_SECONDS = 5 * SAMPLE_INTERVAL_SECONDS
 MAX_SCRIPT_RUNTIME_SECONDS = 6 * 3600
 """The sampler's maximum lifetime, so that it exits even if its controller is gone."""
 BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")
+OWN_RAY_DIRECTORY = os.environ.get("_SAGE_OWN_RAY", "")
+"""The temp dir of the lab's Ray, if others may run Ray on this machine too."""
+
+
+@cache
+def is_own_worker(pid: str) -> bool:
+    """Return whether a worker process writes its log into the lab's Ray directory. Raises OSError if it is gone."""
+    prefix = f"{os.path.realpath(OWN_RAY_DIRECTORY)}/session_"
+    return not OWN_RAY_DIRECTORY or any(
+        os.path.realpath(descriptor).startswith(prefix) for descriptor in Path(f"/proc/{pid}/fd").iterdir()
+    )
 
 
 def find_busy_ray_processes(ignore_pattern: str) -> dict[str, str]:
@@ -30,7 +42,7 @@ def find_busy_ray_processes(ignore_pattern: str) -> dict[str, str]:
     for pid in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - this loop runs 20 times a second
         with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb", buffering=0) as file:  # noqa: PTH123 - as above
             title = file.read(1000).decode(errors="replace")
-            if title.startswith("ray::") and not re.match(ignore_pattern, title[len("ray::") :]):
+            if title.startswith("ray::") and not re.match(ignore_pattern, title[len("ray::") :]) and is_own_worker(pid):
                 titles_by_pid[pid] = title[len("ray::") :].partition("\0")[0].strip()
     return titles_by_pid
 

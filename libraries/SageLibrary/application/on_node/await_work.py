@@ -1,6 +1,6 @@
 """Exit with 0 as soon as the title of a Ray worker process matches a pattern, or with 1 after a time limit.
 
-Usage: await_work.py PATTERN SECONDS
+Usage: await_work.py PATTERN SECONDS [PID,PID,...]
 
 A worker process has a task's name in its title only while the task runs, which can be less than a millisecond.
 """
@@ -22,8 +22,9 @@ def read_title(process: Path) -> str:
         return ""
 
 
-def main(pattern: str, seconds: str) -> int:
+def main(pattern: str, seconds: str, pids: str | None = None) -> int:
     workers = [process for process in Path("/proc").glob("[0-9]*") if read_title(process).startswith("ray::")]
+    workers = [worker for worker in workers if pids is None or worker.name in pids.split(",")]
     busy_title = re.compile(f"ray::{pattern}")
     deadline = time.monotonic() + float(seconds)
     while time.monotonic() < deadline:

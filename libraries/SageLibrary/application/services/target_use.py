@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Sequence
 
 from sage_cli.waiting import Deadline, poll
+from sage_lab.faults.agent import find_own_pids
 from sage_lab.providers import Machine
 from SageLibrary.application.components import DEPLOYMENT_KIND, Component
 from SageLibrary.application.services.balancer import Balancer
@@ -64,4 +65,6 @@ def _list_aimed_deployments(node: Machine, names: Collection[str]) -> list[str]:
 
 def _sees_title(node: Machine, pattern: str) -> bool:
     script = (NODE_SCRIPTS_DIRECTORY / "await_work.py").read_text("utf-8")
-    return not node.run([node.python, "-S", "-c", script, pattern, str(scale_seconds(SAMPLE_SECONDS))]).returncode
+    pids = [] if (own_pids := find_own_pids(node)) is None else [",".join(map(str, own_pids))]
+    argv = [node.python, "-S", "-c", script, pattern, str(scale_seconds(SAMPLE_SECONDS)), *pids]
+    return not node.run(argv).returncode

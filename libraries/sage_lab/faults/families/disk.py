@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from sage_lab.faults.kinds import SHORT_RANDOM_INJECTION, Family, Kind, Option, Plan
-from sage_lab.faults.means import OffNodeInjector, OnNodeInjector
+from sage_lab.faults.means import OffNodeInjector, OnNodeInjector, TempDirInjector
 from sage_lab.faults.on_node.device_faults import BrokenDisk
 from sage_lab.faults.on_node.disk_faults import FullDisk, UnwritableDirectory
 from sage_lab.files import RAY_TEMP_DIRECTORY
@@ -107,6 +107,7 @@ KINDS = (
             Option("directory", "/var/tmp", "a directory on the disk to fill"),  # noqa: S108 - on the node
             Option("leave", 0, "the bytes to leave free", least=0, most=2**40),
         ),
+        needs=Capability.DEDICATED_MACHINE,
         at_random=SHORT_RANDOM_INJECTION,
     ),
     Kind(
@@ -127,7 +128,7 @@ KINDS = (
         "unwritable temp dir",
         Family.DISK,
         "Denies the cluster's user write access to the temp dir; existing subdirectories stay writable.",
-        OnNodeInjector(UnwritableDirectory, lasts=True),
+        TempDirInjector(UnwritableDirectory, lasts=True),
         (Option("directory", RAY_TEMP_DIRECTORY, "the temp dir, created temporarily if missing"),),
     ),
 )

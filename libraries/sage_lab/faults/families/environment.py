@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 
 from sage_lab.faults.kinds import Family, Kind, Option, Plan
-from sage_lab.faults.means import OnNodeInjector
+from sage_lab.faults.means import OnNodeInjector, TempDirInjector
 from sage_lab.faults.on_node.environment_faults import (
     EmptiedTempDir,
     MissingPath,
@@ -16,6 +16,7 @@ from sage_lab.faults.on_node.environment_faults import (
 from sage_lab.faults.on_node.gpu_faults import LostGpu
 from sage_lab.files import RAY_TEMP_DIRECTORY
 from sage_lab.lab import Lab
+from sage_lab.providers import Capability
 
 CONDA_DIRECTORY = "/opt/conda"
 RAY_EXECUTABLE = f"{CONDA_DIRECTORY}/envs/sage/bin/ray"
@@ -44,14 +45,14 @@ KINDS = (
         "stale session directory",
         Family.ENVIRONMENT,
         "Leaves the files of a crashed Ray session in the temp dir, as the latest session.",
-        OnNodeInjector(StaleSession, lasts=True),
+        TempDirInjector(StaleSession, lasts=True),
         (Option("directory", RAY_TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
     ),
     Kind(
         "temp dir emptied",
         Family.ENVIRONMENT,
         "Deletes all files in the temp dir, as a temp cleaner would. Healing does not restore them.",
-        OnNodeInjector(EmptiedTempDir, lasts=True),
+        TempDirInjector(EmptiedTempDir, lasts=True),
         (Option("directory", RAY_TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
     ),
     Kind(
@@ -60,6 +61,7 @@ KINDS = (
         "Moves the conda installation away.",
         OnNodeInjector(MissingPath, lasts=True),
         (Option("path", CONDA_DIRECTORY, "the installation directory"),),
+        needs=Capability.DEDICATED_MACHINE,
     ),
     Kind(
         "ray missing",
@@ -67,6 +69,7 @@ KINDS = (
         "Moves a ray executable away. Affects only clusters configured to use it.",
         OnNodeInjector(MissingPath, lasts=True),
         (_RAY_PATH_OPTION,),
+        needs=Capability.DEDICATED_MACHINE,
     ),
     Kind(
         "wrong ray version",
@@ -74,6 +77,7 @@ KINDS = (
         "Makes a ray executable report another version. Affects only clusters configured to use it.",
         OnNodeInjector(WrongRayVersion, lasts=True),
         (_RAY_PATH_OPTION, Option("version", "2.0.0", "the version to report")),
+        needs=Capability.DEDICATED_MACHINE,
     ),
     Kind(
         "gpu lost",
@@ -81,5 +85,6 @@ KINDS = (
         "Makes a stand-in for nvidia-smi report a lost GPU. No real GPU is touched.",
         OnNodeInjector(LostGpu, lasts=True),
         (Option("path", "/usr/local/bin/nvidia-smi", "where the stand-in is written"),),
+        needs=Capability.DEDICATED_MACHINE,
     ),
 )

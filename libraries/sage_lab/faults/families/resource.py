@@ -68,6 +68,7 @@ KINDS = (
         "Fills the node's memory. Above 100 percent, the kernel kills processes.",
         MemoryHogInjector(MemoryHog),
         (Option("percent", 90, "the total use to reach, relative to the node's limit", least=1, most=110),),
+        needs=Capability.DEDICATED_MACHINE,
     ),
     Kind(
         "process table exhausted",

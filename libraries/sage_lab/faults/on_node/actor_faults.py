@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from sage_lab.faults.on_node import processes
+from sage_lab.faults.on_node import ownership, processes
 from sage_lab.faults.on_node.effect import CannotApplyFaultError
 from sage_lab.faults.on_node.process_faults import SignalEffect
 
@@ -29,7 +29,7 @@ class ActorSignalEffect(SignalEffect):
         if victims := find_victims(self.plan)["processes"]:
             return {"processes": victims}
         wanted = f"actor '{self.plan['actor']}'" if self.plan["actor"] else "actor of an application"
-        names = {_read_actor_class(pid) for pid, _ in processes.find_by_role("worker")}
+        names = {_read_actor_class(pid) for pid, _ in ownership.find_by_role("worker")}
         others = ", ".join(sorted(filter(_is_application_class, names))) or "none"
         raise CannotApplyFaultError(
             f"no {wanted} {'has a child process' if self.plan['children'] else 'runs'} here; actors here: {others}"
@@ -38,7 +38,7 @@ class ActorSignalEffect(SignalEffect):
 
 def find_victims(plan: dict[str, Any]) -> dict[str, list[list[int]]]:
     """Return the pid and start time of each process that the fault would kill now, under the key ``processes``."""
-    for pid, start_time in sorted(processes.find_by_role("worker"), key=lambda process: process[1]):
+    for pid, start_time in sorted(ownership.find_by_role("worker"), key=lambda process: process[1]):
         name = _read_actor_class(pid)
         is_wanted = is_named(name, plan["actor"]) if plan["actor"] else _is_application_class(name)
         if is_wanted and (victims := _list_descendants(pid) if plan["children"] else [[pid, start_time]]):

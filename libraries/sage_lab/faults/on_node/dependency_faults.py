@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pwd
 import signal
 from pathlib import Path
 from typing import Any
@@ -50,7 +51,10 @@ def _find_dependency_processes(dependency_name: str) -> list[list[int]]:
     Matching by process title or process group would be unreliable, because servers change both.
     """
     directory = Path(DEPENDENCIES_DIRECTORY, dependency_name)
-    pids_with_matching_cwd = {pid for pid in processes.iter_pids() if _has_cwd_under(pid, directory)}
+    uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
+    pids_with_matching_cwd = {
+        pid for pid in processes.iter_pids() if processes.read_owner_uid(pid) == uid and _has_cwd_under(pid, directory)
+    }
     pids = [
         pid
         for pid in processes.iter_pids()

@@ -8,7 +8,7 @@ import socket
 from pathlib import Path
 from typing import Any
 
-from sage_lab.faults.on_node import processes
+from sage_lab.faults.on_node import ownership, processes
 from sage_lab.faults.on_node.as_user import run_as_cluster_user
 from sage_lab.faults.on_node.effect import CannotApplyFaultError, Effect
 from sage_lab.faults.on_node.sockets import list_listening_ports
@@ -24,7 +24,7 @@ class ExhaustedDescriptors(Effect):
 
         The ports are used later to verify that the fault took effect.
         """
-        matching_processes = processes.find_by_role(self.plan["role"])
+        matching_processes = ownership.find_by_role(self.plan["role"])
         if not matching_processes:
             raise CannotApplyFaultError(f"no {self.plan['role']} process of user {processes.CLUSTER_USER} runs here")
         target_processes = []

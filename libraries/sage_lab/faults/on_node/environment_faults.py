@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from sage_lab.faults.on_node import lease, processes
+from sage_lab.faults.on_node import lease, ownership, processes
 from sage_lab.faults.on_node.as_user import chown_to_cluster_user
 from sage_lab.faults.on_node.effect import CannotApplyFaultError, Effect, require_no_backup
 from sage_lab.faults.on_node.sockets import find_listeners
@@ -142,10 +142,15 @@ class EmptiedTempDir(Effect):
     def prepare(self) -> dict[str, Any]:
         temp_dir = Path(self.plan["directory"])
         entry_names = [path.name for path in temp_dir.iterdir()] if temp_dir.is_dir() else []
-        if not processes.find_by_role("raylet"):
+        if not ownership.find_by_role("raylet"):
             raise CannotApplyFaultError(f"no raylet of user {processes.CLUSTER_USER} runs here")
         if entry_names and LATEST_SESSION_LINK_NAME not in entry_names:
             raise CannotApplyFaultError(f"{temp_dir} is not Ray's temp dir: it has no {LATEST_SESSION_LINK_NAME}")
+        if ownership.read_own_directories() is not None:  # others may keep files there too
+            sessions = ownership.list_running_sessions(temp_dir)
+            if not sessions:
+                raise CannotApplyFaultError(f"the lab's raylet has no session in {temp_dir}")
+            entry_names = [name for name in entry_names if (temp_dir / name).resolve().name in sessions]
         return {"made": not temp_dir.exists(), "entries": entry_names}
 
     def apply(self) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sage_lab.faults.on_node import lease, network_faults, processes, sshd
+from sage_lab.faults.on_node import lease, network_faults, ownership, processes, sshd
 from sage_lab.faults.on_node.environment_faults import STALE_SESSION_NAME
 from sage_lab.faults.on_node.sockets import find_listeners
 
@@ -47,6 +47,8 @@ NORMALLY_GROWING_DIRECTORIES = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log")
 They hold Ray's sessions, the logs that the cluster managers save, and the system logs (about 16 MB per boot).
 """
 _FAULT_FILE_SUBSTRING = "sage-fault-"
+FAULT_ARTIFACT_PATTERN = re.compile(r"sage[-_](lab-)?fault| -I -S - ")
+"""Matches the names of objects that faults create, and the command line of a node's agent."""
 _CRON_PROGRAM_NAMES = {"cron", "crond", "atd"}
 _SERVICE_CGROUP_PATTERN = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.slice/)?(?!sshd?[.@])[^/]+\.service)")
 
@@ -65,7 +67,7 @@ def collect_node_state(_: object) -> NodeObservation:
     normal_growth_bytes = sum(
         measure_directory_bytes(directory, disk_path) for directory in NORMALLY_GROWING_DIRECTORIES
     ) + measure_deleted_file_bytes(user_pids, disk_path)
-    return {
+    state: NodeObservation = {
         "tables": network_faults.list_nft_tables(),
         "legacy_tables": _list_iptables_tables(),
         "queues": network_faults.list_all_qdiscs(),
@@ -78,6 +80,21 @@ def collect_node_state(_: object) -> NodeObservation:
         "leftovers": _find_leftover_files(),
         "process_limit": _read_process_limit(),
         "sshd": bool(find_listeners(sshd.SSH_PORT)),
+    }
+    return state if ownership.read_own_directories() is None else _omit_neighbours(state)
+
+
+def _omit_neighbours(state: NodeObservation) -> NodeObservation:
+    """Keep only what the lab can have caused. On a shared machine, others start programs, mount and fill disks."""
+    own_pids = set(map(str, ownership.list_own_pids()))
+    return {
+        **state,
+        "tables": [table for table in state["tables"] if FAULT_ARTIFACT_PATTERN.search(table)],
+        "legacy_tables": [],
+        "mounts": [],
+        "stopped": [process for process in state["stopped"] if process.split()[0] in own_pids],
+        "foreign": {key: line for key, line in state["foreign"].items() if FAULT_ARTIFACT_PATTERN.search(line)},
+        "free": 0,
     }
 
 
@@ -94,18 +111,16 @@ def _list_suspended_processes() -> list[str]:
 
 
 def list_cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
-    """List the pid and name of each process that the cluster's user runs.
+    """List the pid and name of each process that the cluster's user runs; on a shared machine, for the lab.
 
     The SSH server's processes, this process and its ancestors are left out.
     """
-    cluster_user_uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
     excluded_pids = set(processes.iter_pid_and_ancestors(os.getpid()))
     user_processes = [
         (pid, _read_first_line(f"/proc/{pid}/comm"))
-        for pid in processes.iter_pids()
+        for pid in ownership.list_own_pids()
         if pid not in excluded_pids
         and not sshd.is_server_process(pid)
-        and processes.read_owner_uid(pid) == cluster_user_uid
         and processes.read_state(pid, processes.read_start_time(pid))
     ]
     return {"processes": sorted(user_processes)}
@@ -188,7 +203,7 @@ def is_system_process(cgroup_lines: Iterable[str], executable_paths: Iterable[st
 
 def _find_leftover_files() -> list[str]:
     paths = list(lease.LEASE_DIRECTORY.iterdir()) if lease.LEASE_DIRECTORY.is_dir() else []
-    for directory in map(Path, DIRECTORIES_CHECKED_FOR_LEFTOVERS):
+    for directory in map(Path, {*DIRECTORIES_CHECKED_FOR_LEFTOVERS, *(ownership.read_own_directories() or ())}):
         if directory.is_dir():
             paths += [
                 entry

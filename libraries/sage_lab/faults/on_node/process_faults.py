@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from sage_lab.faults.on_node import lease, processes
+from sage_lab.faults.on_node import lease, ownership, processes
 from sage_lab.faults.on_node.effect import CannotApplyFaultError, Effect
 
 _KILL_INTERVAL_SECONDS = 0.05
@@ -60,7 +60,7 @@ class CrashLoop(Effect):
 
     def keep_active(self) -> None:
         while True:
-            for pid, start_time in processes.find_by_role(self.plan["role"]):
+            for pid, start_time in ownership.find_by_role(self.plan["role"]):
                 processes.send_signal(pid, start_time, signal.SIGKILL)
             time.sleep(_KILL_INTERVAL_SECONDS)
 
@@ -73,7 +73,17 @@ class CrashLoop(Effect):
 
 def find_processes_or_raise(role: str) -> list[list[int]]:
     """Return the pid and start time of each Ray process of a role. Raises CannotApplyFaultError if none runs."""
-    matching_processes = processes.find_by_role(role)
+    matching_processes = ownership.find_by_role(role)
     if not matching_processes:
         raise CannotApplyFaultError(f"no {role} process of user {processes.CLUSTER_USER} runs here")
     return matching_processes
+
+
+def kill_own_processes(_: object) -> dict[str, str]:
+    """Kill the lab's processes. All are suspended first, so that none can start a new one."""
+    victims: dict[int, int] = {}
+    for signal_number in (signal.SIGSTOP, signal.SIGKILL):
+        victims |= {pid: processes.read_start_time(pid) for pid in ownership.list_own_pids()}
+        for pid, start_time in victims.items():
+            processes.send_signal(pid, start_time, signal_number)
+    return {}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import pwd
 import signal
 from collections.abc import Iterator
 from pathlib import Path
@@ -79,24 +78,6 @@ def iter_pid_and_ancestors(pid: int) -> Iterator[int]:
         yield pid
         fields = _read_stat_fields(pid)
         pid = int(fields[1]) if fields else 0
-
-
-def find_by_role(role: str) -> list[list[int]]:
-    """Return ``[pid, start time]`` for each Ray process that has the given role and runs as the cluster's user.
-
-    The role is ``raylet``, ``gcs``, ``dashboard``, ``agent`` or ``worker``.
-    """
-    uid = pwd.getpwnam(CLUSTER_USER).pw_uid
-    matching_processes = []
-    for pid in iter_pids():
-        start_time_ticks = read_start_time(pid)
-        if (
-            read_owner_uid(pid) == uid
-            and has_ray_role(role, read_command_line(pid))
-            and read_state(pid, start_time_ticks)
-        ):
-            matching_processes.append([pid, start_time_ticks])
-    return sorted(matching_processes)
 
 
 def has_ray_role(role: str, argv: list[str]) -> bool:

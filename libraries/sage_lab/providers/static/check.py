@@ -5,22 +5,26 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import PurePosixPath
 from typing import Any
 
 from sage_lab.errors import LabError, MachineError, NodeStateError
+from sage_lab.files import RAY_TEMP_DIRECTORY
 from sage_lab.inventory import Inventory, InventoryMachine
 from sage_lab.providers.ssh_access import MachineSshClient
 
 _COMMAND_TIMEOUT_SECONDS = 30.0
 _PRINT_MACHINE_FACTS_SCRIPT = """
-import importlib.metadata, json, os, platform, shutil, sys
+import glob, importlib.metadata, json, os, platform, shutil, sys
 try:
     ray = importlib.metadata.version("ray")
 except importlib.metadata.PackageNotFoundError:
     ray = ""
 command = shutil.which(os.path.expanduser(sys.argv[1])) or ""
 links = sorted(os.listdir("/sys/class/net"))
-print(json.dumps({"python": platform.python_version(), "ray": ray, "command": command, "links": links}))
+sessions = sorted(glob.glob(glob.escape(sys.argv[2]) + "/session_2*")) if sys.argv[2] else []
+facts = {"python": platform.python_version(), "ray": ray, "command": command, "links": links}
+print(json.dumps({**facts, "sessions": sessions}))
 """
 
 
@@ -29,9 +33,16 @@ def check_machines(inventory: Inventory, connections: Mapping[str, MachineSshCli
 
     Returns each machine's Python and Ray versions, ``ray`` path and network interfaces, keyed by machine name.
     """
+    temp_dir = "" if inventory.dedicated else inventory.temp_dir or ""
+    if PurePosixPath(temp_dir) == PurePosixPath(RAY_TEMP_DIRECTORY):
+        raise MachineError(
+            f"temp_dir is {RAY_TEMP_DIRECTORY}, where every other Ray on these machines starts by default",
+            where=inventory.path,
+            fix="delete that line, so that the lab gets a directory of its own; or write 'dedicated: true'",
+        )
     with ThreadPoolExecutor(max_workers=len(inventory.machines)) as pool:
         facts_and_problems = list(
-            pool.map(lambda machine: _inspect_machine(machine, connections[machine.name]), inventory.machines)
+            pool.map(lambda machine: _inspect_machine(machine, connections[machine.name], temp_dir), inventory.machines)
         )
     facts_by_machine = {
         machine.name: machine_facts
@@ -58,10 +69,14 @@ def check_machines(inventory: Inventory, connections: Mapping[str, MachineSshCli
     return facts_by_machine
 
 
-def _inspect_machine(machine: InventoryMachine, connection: MachineSshClient) -> tuple[dict[str, Any], list[str]]:
+def _inspect_machine(
+    machine: InventoryMachine, connection: MachineSshClient, temp_dir: str
+) -> tuple[dict[str, Any], list[str]]:
+    temp_dir = temp_dir.replace("{name}", machine.host).replace("{user}", machine.user)
     try:
         result = connection.run(
-            [machine.python, "-I", "-c", _PRINT_MACHINE_FACTS_SCRIPT, machine.ray], timeout=_COMMAND_TIMEOUT_SECONDS
+            [machine.python, "-I", "-c", _PRINT_MACHINE_FACTS_SCRIPT, machine.ray, temp_dir],
+            timeout=_COMMAND_TIMEOUT_SECONDS,
         )
         root_check_result = (
             connection.run(["id", "-u"], root=True, timeout=_COMMAND_TIMEOUT_SECONDS)
@@ -77,6 +92,11 @@ def _inspect_machine(machine: InventoryMachine, connection: MachineSshClient) ->
         return {}, [f"{machine.name}: python {machine.python!r}: {result.stderr.strip()[-500:]}"]
     facts: dict[str, Any] = json.loads(result.stdout.splitlines()[-1])
     problems = []
+    if sessions := facts.pop("sessions"):
+        problems.append(
+            f"{machine.name}: {sessions[0]} is not of this lab, which would take it over; "
+            "delete 'temp_dir' from the inventory, or name an unused directory"
+        )
     if not facts["ray"]:
         problems.append(f"{machine.name}: {machine.python} has no Ray")
     if not facts["command"]:

@@ -17,7 +17,7 @@ from sage_lab.model import LOOPBACK_ADDRESS, Completed, LabNode, NodeHealth
 from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
-from sage_lab.providers.static import check, exposure
+from sage_lab.providers.static import check, exposure, own_directories
 from sage_lab.topology import Topology
 
 UNSUPPORTED_REASON_BY_CAPABILITY: Mapping[Capability, str] = {
@@ -34,6 +34,8 @@ UNSUPPORTED_REASON_BY_CAPABILITY: Mapping[Capability, str] = {
     Capability.OTHER_RAY: "the lab installs nothing on machines that it did not make",
     Capability.SSH_SERVER: "it would break the SSH server by which the lab itself reaches the machine",
     Capability.CLUSTER_LINK: "it needs a control_address for each machine, and a cluster link named cluster0",
+    Capability.DEDICATED_MACHINE: "it affects all users of a machine; if the lab is the only one, "
+    "write 'dedicated: true' in the inventory",
 }
 _MACHINE_FACTS_FILE_NAME = "machines.json"
 _CLUSTER_INTERFACE = "cluster0"
@@ -59,6 +61,7 @@ class StaticProvider(Provider):
                 **vars(_make_lab_node(machine)),
                 provider=self,
                 inventory_entry=machine,
+                is_dedicated=inventory.dedicated,
                 connection=MachineSshClient(_make_ssh_settings(machine, inventory)),
                 tunnel_connection=MachineSshClient(_make_ssh_settings(machine, inventory)),
             )
@@ -78,7 +81,12 @@ class StaticProvider(Provider):
                 self._inventory, {machine.name: machine.connection for machine in self.machines}
             )
         (self.directory / _MACHINE_FACTS_FILE_NAME).write_text(json.dumps(facts_by_machine) + "\n", encoding="utf-8")
-        files.write_static_lab_configs(self.directory, self._inventory)
+        node_defaults = (
+            {"temp_dir": files.RAY_TEMP_DIRECTORY}
+            if self._inventory.dedicated
+            else own_directories.make_own_settings(self.directory)
+        )
+        files.write_static_lab_configs(self.directory, self._inventory, node_defaults)
         head = self.machines[0]
         for warning in exposure.collect_head_warnings(head, head.connection, self.directory / "config.yaml"):
             log.warning("lab %s: %s", self.lab, warning)
@@ -106,6 +114,8 @@ class StaticProvider(Provider):
     def unsupported_reason(self, capability: Capability) -> str:
         if capability is Capability.CLUSTER_LINK and self._has_separate_cluster_network():
             return ""
+        if capability is Capability.DEDICATED_MACHINE and self._inventory.dedicated:
+            return ""
         return super().unsupported_reason(capability)
 
     def _has_separate_cluster_network(self) -> bool:
@@ -128,6 +138,7 @@ class ExistingMachine(Machine):
 
     provider: StaticProvider = field(repr=False, compare=False)
     inventory_entry: InventoryMachine = field(repr=False, compare=False)
+    is_dedicated: bool = field(repr=False, compare=False)
     connection: MachineSshClient = field(repr=False, compare=False)
     tunnel_connection: MachineSshClient = field(repr=False, compare=False)
     """A separate SSH connection for tunnels.
@@ -138,6 +149,18 @@ class ExistingMachine(Machine):
     @property
     def python(self) -> str:
         return self.inventory_entry.python
+
+    @property
+    def own_ray_directories(self) -> tuple[str, ...] | None:
+        if self.is_dedicated:
+            return None
+        return own_directories.read_ray_directories(self.provider.directory / "config.yaml", self.inventory_entry)
+
+    @property
+    def sage_home(self) -> str:
+        if self.is_dedicated:
+            return super().sage_home
+        return own_directories.make_own_settings(self.provider.directory)["sage_home"]
 
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
         """Run a command as root or as the machine's SSH user.

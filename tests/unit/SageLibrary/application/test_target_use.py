@@ -32,10 +32,11 @@ FRONT = "ServeReplica:shop:Front.handle_request_streaming"
 def test_only_a_target_that_serves_is_used(role, titles, names, is_used, monkeypatch):
     def run(argv):
         if argv[0] == "ps":
-            return SimpleNamespace(stdout="\n".join(f"ray::{title}" for title in titles))
+            return SimpleNamespace(stdout="\n".join(f"{pid} ray::{title}" for pid, title in enumerate(titles)))
         return SimpleNamespace(returncode=not any(re.match(argv[-2], title) for title in titles))
 
     monkeypatch.setattr(target_use, "MAX_WAIT_SECONDS", 0)
     balancer, node = Balancer({}), SimpleNamespace(name="it", role=role, python="python", run=run)
+    node.own_ray_directories = None
     balancer.used_nodes.add("it")
     assert bool(target_use.describe_idle_target([node], names, balancer, 10)) != is_used
