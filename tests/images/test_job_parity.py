@@ -62,3 +62,19 @@ def test_a_job_does_in_an_image_what_it_does_on_the_host(answers_on_host, cluste
     image = {"name": f"head:5000/{layout}", "engine": engine, "run_options": GUIDE_OPTIONS}
     assert run_twice(cluster, image=image) == expected
     cluster.run("ssh", "head", "test", "!", "-e", "/usr/sbin/sshd")
+
+
+@pytest.mark.parametrize(("user", "engine"), [("sage", "docker"), ("root", "docker"), ("sage", "podman")])
+def test_files_that_a_job_wrote_outlive_an_upgrade_and_a_stop(cluster, user, engine, tmp_path):
+    name = uuid.uuid4().hex
+    (tmp_path / f"{name}.upload").write_text("unchanged")
+    artifacts = "../../../artifacts"
+    job = f"mkdir -p {artifacts} /tmp/{name}; touch {name}.cwd {artifacts}/{name}.art /tmp/{name}/{name}.tmp"
+    first = {"name": "head:5000/ray", "engine": engine}
+    for image, command in ((first, ["start"]), (first | {"run_options": ["--label upgraded"]}, ["restart", "--yes"])):
+        cluster.configure(head={"image": image})
+        cluster.run(*command)
+        cluster.run("submit", "--working-dir", tmp_path, "--", "sh", "-ec", job)
+    assert "files that jobs wrote are kept in" in cluster.run("stop", "--yes")
+    saved = cluster.on_host(f"find ~/.sage/logs/head/job_files_* -type f -name '{name}.*' -printf '%u %f\\n'")
+    assert sorted(saved.splitlines()) == [f"{user} {name}.{place}" for place in sorted(["art", "cwd", "tmp"] * 2)]

@@ -64,11 +64,29 @@ repeat_in_home() {
     add_volume "${1%%:*}" "$HOME/${name%/}" "${relative#"$name"}"
 }
 
+# Does what on_node/session/private_directories.py does without an image, and mounts the link's target.
+# Docker's daemon may not follow a user's link in /tmp (fs.protected_symlinks).
+plan_private_temp_dir() {
+    parent=$temp_dir.private
+    if [ -L "$temp_dir" ]; then [ "$(readlink "$temp_dir")" = "${parent##*/}/ray" ] || return 0; fi
+    [ "$(stat -c %u "$temp_dir" 2>/dev/null || echo "$uid")" = "$uid" ] || return 0
+    make_directory "$parent"
+    { [ ! -L "$parent" ] && [ "$(stat -c %u "$parent")" = "$uid" ] && chmod 700 "$parent"; } ||
+        fail "$parent is not this user's directory" "have it removed, or change temp_dir"
+    if [ -d "$temp_dir" ] && [ ! -L "$temp_dir" ]; then # before a start, another container may have mounted it
+        { [ "$action" = start ] && mv -T "$temp_dir" "$parent/ray" 2>/dev/null; } || return 0
+    fi
+    make_directory "$parent/ray"
+    ln -sT "${parent##*/}/ray" "$temp_dir" 2>/dev/null
+    [ ! -L "$temp_dir" ] || add_volume "$parent/ray" "$temp_dir"
+}
+
 # Sets 'mounted' and 'volumes' for the user's options and the cluster's own directories.
 plan_cluster_volumes() {
     mounted=: volumes=
     for_each_line note_user_volume "$user_volumes"
     for_each_line repeat_in_home "$user_volumes"
+    [ -z "$is_temp_dir_private" ] || plan_private_temp_dir
     for directory in "$HOME/.sage" "$sage_home" "$log_dir" "$temp_dir"; do
         directory=${directory%/}
         case $directory in [!/]* | *:*) fail "$directory cannot be mounted" "use an absolute path without a colon" ;; esac
@@ -154,19 +172,37 @@ open_shared_directory() {
         if [ -f "$file" ] || [ -L "$file" ]; then [ -e "$1/${file##*/}" ] || cp -Pp "$file" "$1/"; fi; done' "$store" "$1"
 }
 
-# Copies the path in a line of the engine's `diff` to its store, if a job created it in a kept directory.
-save_if_kept() {
+# Succeeds for a path of packages, caches, temporary files or the engine's own additions.
+is_scratch() {
+    case $1/ in */site-packages/* | */dist-packages/* | */__pycache__/* | */.cache/* | */conda/* | */*conda3/*) return 0 ;; esac
+    case $1 in "${workdir:-:}"/*) return 1 ;; esac
+    case $1/ in
+        /bin/* | /dev/* | /etc/* | /lib/* | /lib64/* | /proc/* | /run/* | /sbin/* | /sys/* | /usr/*) ;;
+        /var/cache/* | /var/lib/* | /var/log/* | /var/run/* | /tmp/ray/* | /tmp/tmp* | /tmp/pymp-* | /tmp/torchinductor_*) ;;
+        *) return 1 ;;
+    esac
+}
+
+# Copies the path in a line of the engine's `diff` to the host, if a job created it. Only kept directories come back.
+save_if_new() {
     path=${1#A }
-    case $1 in */__pycache__) return ;; "A /"*) ;; *) return ;; esac
-    if ! has_line "$kept" "${path%/*}" || is_mounted "$path"; then return; fi
-    case $mounted in *":$path/"*) kept=$kept$newline$path && return ;; esac # a copy would include the mount
-    find_store "$path"
+    case $1 in */__pycache__) return ;; "A /"?*) ;; *) return ;; esac
+    ! is_mounted "$path" || return 0
+    if has_line "$kept" "${path%/*}"; then
+        case $mounted in *":$path/"*) kept=$kept$newline$path && return ;; esac # a copy would include the mount
+        find_store "$path"
+    else
+        case $mounted$newline$kept$newline in *":$path/"* | *"$newline$path"[/"$newline"]*) return ;; esac # its entries follow
+        ! is_scratch "$path" || return 0
+        store=$saved_job_files$path
+    fi
     scratch=$HOME/.sage/state/$container.saving
     echo "saving $path from the container; after a timeout this goes on, so try again later" >&2
     output=$(
         exec 2>&1
         chmod -R u+w "$scratch" 2>/dev/null
         rm -rf "$scratch" && (umask 077 && mkdir -p "$scratch" "${store%/*}") && "$engine" cp "$container:$path" "$scratch/copy" || exit
+        [ -e "$scratch/copy" ] || [ -L "$scratch/copy" ] || exit 0 # engines copy no socket
         # shellcheck disable=SC3013
         if [ -d "$scratch/copy" ] && [ ! -L "$scratch/copy" ] && [ -d "$store" ]; then
             cp -alT --backup=numbered "$scratch/copy" "$store"
@@ -185,17 +221,14 @@ refuse_removal() {
         "make room and try again; or copy what you need with '$engine cp', and run '$engine rm --force $container'"
 }
 
-note_unmounted() { is_mounted "$1" || has_unmounted=yes; }
-
-# Saves what jobs created in the kept directories of the stopped container, unless a mount has it already.
+# Saves what jobs created in the stopped container, unless a mount has it already.
 save_files() {
     layout=$("$engine" container inspect --format '{{.Config.WorkingDir}}:{{range .Mounts}}{{.Destination}}:{{end}}' "$container" 2>/dev/null) ||
         layout=
     mounted=:${layout#*:} has_saved=
+    workdir=${layout%%:*} && workdir=${workdir%/}
+    saved_job_files=${log_dir%/}/job_files_container_$(date -u +%Y-%m-%d_%H-%M-%S)_$$
     list_kept_directories "${layout%%:*}"
-    has_unmounted=
-    for_each_line note_unmounted "$kept"
-    [ -n "$has_unmounted" ] || return 0 # the engine's diff walks through the whole image
     if ! changes=$("$engine" diff "$container" 2>&1); then
         check_engine
         # A damaged container can go if its results are on the host. One that the engine cannot even describe is beyond saving.
@@ -203,6 +236,6 @@ save_files() {
         return
     fi
     [ -n "$layout" ] || refuse_removal "it cannot be inspected"
-    for_each_line save_if_kept "$(printf '%s\n' "$changes" | LC_ALL=C sort)"
+    for_each_line save_if_new "$(printf '%s\n' "$changes" | LC_ALL=C sort)"
     [ -z "$has_saved" ] || sync -f "$HOME/.sage" 2>/dev/null
 }

@@ -109,9 +109,7 @@ class DryRunPlanner:
     def plan_stop(self) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
         nodes = [*get_worker_nodes(config), get_head_node(config)]
-        return self._plan_on_nodes(
-            nodes, lambda node: {"steps": _describe_stop_steps(self._nodes.plan_stop(node)["ends"])}
-        )
+        return self._plan_on_nodes(nodes, lambda node: {"steps": self._plan_node_stop(node)})
 
     def plan_remove(self, workers: Sequence[RayNode], configured_names: Collection[str]) -> tuple[NodeResult, ...]:
         """Plan the removal of workers. Those in ``configured_names`` would also be removed from the configuration."""
@@ -120,12 +118,19 @@ class DryRunPlanner:
             status, head_address = self._worker_steps.check_removable(node, node.name in configured_names)
             steps = ["drain it"] if head_address else []
             if status.state is not NodeState.UNREACHABLE:
-                steps += _describe_stop_steps(self._nodes.plan_stop(node)["ends"])
+                steps += self._plan_node_stop(node)
             steps += ["take it out of the configuration"] if node.name in configured_names else []
             warnings = describe_dropped_settings(self._context.config, node.name)
             return {"steps": steps, "warnings": warnings} if warnings else {"steps": steps}
 
         return tuple(add_losses_to_plan(self._context, self._plan_on_nodes(workers, plan_node_removal)))
+
+    def _plan_node_stop(self, node: RayNode) -> list[str]:
+        plan = self._nodes.plan_stop(node)
+        steps = _describe_stop_steps(plan["ends"])
+        if directory := plan.get("keeps_job_files_in"):
+            steps.append(f"keep any files that jobs wrote in {directory}")
+        return steps
 
     def _get_preparation(self) -> Preparation:
         self._preparation = self._preparation or Preparation(self._context, dry_run=True)

@@ -1,4 +1,4 @@
-"""The files that a real job wrote outlive a repair and a stop; its upload does not."""
+"""The files that a real job wrote outlive a repair, a roll, a removal and a stop; its upload does not."""
 
 from __future__ import annotations
 
@@ -32,6 +32,7 @@ WRITTEN = ["model.bin", "result.json", "state.txt"]
 SAVED = "/home/sage/.sage/logs/*/job_files_*"
 
 
+@pytest.mark.usefixtures("config_manager")  # puts the removed worker back
 def test_written_files_outlive_their_session(lab, cluster_manager, tmp_path):
     app = lay_out(tmp_path / "app", {"job.py": JOB, "helper.py": "", "state.txt": "old"})
 
@@ -56,5 +57,11 @@ def test_written_files_outlive_their_session(lab, cluster_manager, tmp_path):
     assert cluster_manager.start_cluster().success
     assert run_on("worker-1", f"find {SAVED} -type f -printf '%f\\n'") == WRITTEN
     assert [place["bytes"] for place in cluster_manager.status_cluster().node("worker-1").job_files] == [9]
+    run("submit", "--working-dir", ".", "--", "python", "job.py")
+    assert cluster_manager.workers.restart_workers(names=["worker-1"], rolling=True).success
+    run("submit", "--working-dir", ".", "--", "python", "job.py")
+    assert "keep any files that jobs wrote in /home/sage/.sage/logs/head" in run("stop", "--dry-run")
+    assert cluster_manager.workers.remove_worker("worker-1").success
+    assert run_on("worker-1", f"find {SAVED} -type f -printf '%f\\n'") == sorted(WRITTEN * 3)
     assert "head: files that jobs wrote are kept in /home/sage/.sage/logs/head/job_files_" in run("stop", "--yes")
     assert run_on("head", f"find {SAVED} -type f -printf '%f\\n'") == WRITTEN

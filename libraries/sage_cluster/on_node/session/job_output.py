@@ -58,6 +58,11 @@ def isolate_job_files(session_dir: Path, mount_points: Collection[str]) -> list[
     return [place for place in places if _drop_bytecode_and_empty_directories(str(place), mount_points)]
 
 
+def has_places_of_jobs(session_dir: Path) -> bool:
+    """Return whether a session has an upload or artifacts, without the slow search for files that jobs wrote."""
+    return any(any(session_dir.glob(f"{parent}/*")) for parent in (*PACKAGE_PARENTS, ARTIFACTS_DIR_NAME))
+
+
 def _delete_uv_environment(environment: Path, mount_points: Collection[str]) -> None:
     """Delete the packages that `uv run` installs into a working directory."""
     if (

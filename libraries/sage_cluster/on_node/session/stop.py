@@ -12,10 +12,13 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.cluster_record import cluster_files, stop_mark
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.session.authentication import read_stored_token, remove_token
+from sage_cluster.on_node.session.job_output import has_places_of_jobs
 from sage_cluster.on_node.session.node_lock import with_node_lock
+from sage_cluster.on_node.session.private_directories import hide_saved_logs
 from sage_cluster.on_node.session.run_record import record_run
 from sage_cluster.on_node.session.saved_job_files import report_job_files
 from sage_cluster.on_node.session.session_files import (
+    list_session_log_dirs,
     list_unarchived_log_dirs,
     remove_sessions,
     symlink_external_session_dirs,
@@ -90,6 +93,8 @@ def stop(spec: StopSpec) -> StopResponse:
     killed_pids = force_stop(temp_dir)
     survivors, foreign_processes = find_own_and_foreign_processes(temp_dir)
     remaining_pids = [process.pid for process in survivors]
+    if os.path.isdir(temp_dir):
+        hide_saved_logs(spec)
     removed_sessions = (
         [] if remaining_pids else remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
     )
@@ -115,7 +120,10 @@ def plan_stop(spec: NodeSpec) -> StopPlan:
     processes, foreign_processes = find_own_and_foreign_processes(spec["temp_dir"])
     check_no_foreign_ray(foreign_processes, spec["temp_dir"])
     _check_no_other_cluster(processes, spec)
-    return {"ends": describe_processes(processes)}
+    plan: StopPlan = {"ends": describe_processes(processes)}
+    if any(has_places_of_jobs(logs.parent) for logs in list_session_log_dirs(spec["temp_dir"])):
+        plan["keeps_job_files_in"] = os.path.expanduser(spec["log_dir"])
+    return plan
 
 
 def kill_raylet(spec: NodeSpec) -> KillResponse:

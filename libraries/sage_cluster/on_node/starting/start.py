@@ -32,6 +32,7 @@ from sage_cluster.on_node.session.authentication import (
     store_token,
 )
 from sage_cluster.on_node.session.node_lock import has_other_local_nodes, with_node_lock_unless_outdated
+from sage_cluster.on_node.session.private_directories import hide_saved_logs
 from sage_cluster.on_node.session.run_record import record_run
 from sage_cluster.on_node.session.saved_job_files import report_job_files
 from sage_cluster.on_node.session.session_files import (
@@ -125,6 +126,11 @@ LOG_NAME_BY_SERVER_ROLE = {"raylet": "raylet.out", "gcs": "gcs_server.out"}
 DISPLAY_NAME_BY_ROLE = {"raylet": "raylet", "gcs": "GCS"}
 DASHBOARD_TIMEOUT_VARIABLES = ("RAY_DASHBOARD_STARTUP_TIMEOUT_S", "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT")
 """Ray's dashboard timeouts. By default Ray gives up on a slow dashboard after 30 s, whatever the start timeout."""
+NO_EVICTION_ENVIRON = {
+    "RAY_RUNTIME_ENV_WORKING_DIR_CACHE_SIZE_GB": "1000000",
+    "RAY_RUNTIME_ENV_PY_MODULES_CACHE_SIZE_GB": "1000000",
+}
+"""Limits that are never reached. Beyond its own 10 GB, Ray deletes random uploads with the files that jobs wrote."""
 FAST_CONNECT_RETRY_ENVIRON = {
     "RAY_raylet_client_connect_timeout_milliseconds": "100",
     "RAY_raylet_client_num_connect_attempts": "100",
@@ -205,7 +211,7 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
 
     ``preloaded_cli`` is a process that has already imported Ray. It is used to run `ray start` if possible.
     """
-    temp_dir = spec["temp_dir"]
+    temp_dir, is_private = spec["temp_dir"], "temp_dir" in spec.get("private_dirs", ())
     token = receive_token() if spec["token_authentication"] else ""
     if spec["role"] == "worker":
         member_mark.write_member_marker(spec)
@@ -231,7 +237,8 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
         }
     if inherited_temp_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
         head_directory.check_inherited_temp_dir(inherited_temp_dir)
-    preflight.create_temp_dir(temp_dir)
+    preflight.create_temp_dir(temp_dir, is_private=is_private)
+    hide_saved_logs(spec)
     cleanup_notes = describe_processes(preflight_result.running_processes)
     if preflight_result.running_processes:
         force_stop(temp_dir)
@@ -257,7 +264,7 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
         unregister_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
         _run_ray_start(command, preflight_result, spec, preloaded_cli, address)
     cleanup_notes += unregister_future.result()
-    preflight.restrict_directory_permissions(temp_dir)
+    preflight.restrict_directory_permissions(temp_dir, is_private=is_private)
     processes = find_session_processes(temp_dir)
     for process in processes:
         if process.role == "raylet":
@@ -425,6 +432,7 @@ def build_ray_environ(spec: StartSpec, environment: RayEnvironment, overrides: M
     """Return the environment variables for `ray start`. ``overrides`` take precedence over the user's variables."""
     environ = (
         FAST_CONNECT_RETRY_ENVIRON
+        | NO_EVICTION_ENVIRON
         | (GCS_RECONNECT_TIMEOUT_ENVIRON if spec["gcs_storage"] else {})
         | {**os.environ, **environment.environ, **overrides}
     )

@@ -28,6 +28,7 @@ from sage_cluster.on_node.deploy.deploy import deploy, rollback
 from sage_cluster.on_node.deploy.export import export
 from sage_cluster.on_node.deploy.inventory import inventory
 from sage_cluster.on_node.deploy.pins import link_pinned_release
+from sage_cluster.on_node.deploy.retired_code import delete_retired_code
 from sage_cluster.on_node.log_files import logs
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.private_input import encode_request
@@ -66,6 +67,7 @@ COMMANDS = [
     export,
     inventory,
     link_pinned_release,
+    delete_retired_code,
     list_applications,
     list_hosted_work,
     announce_drain,
@@ -466,3 +468,10 @@ def test_a_timeout_names_the_step_instead_of_its_launcher():
 
     with pytest.raises(CommandTimeoutError, match=r"the step 'kill_raylet' did not end within .* s; it was killed"):
         RayNodes(SimpleNamespace(run=time_out), None).kill_raylet(NODE)
+
+
+def test_retired_code_is_deleted_by_a_program_that_is_sent(tmp_path: Path) -> None:
+    (retired := tmp_path / "environments/.retired-a").mkdir(parents=True)
+    spec = {**NODE.spec, "sage_home": str(tmp_path)}
+    answer = nodes_over(LocalPool()).call(NODE, delete_retired_code, spec, 30)
+    assert (answer, retired.exists()) == ({"changed": True}, False)

@@ -59,7 +59,8 @@ def home(tmp_path, request):
 
 
 def make_spec(home, image="ray:1", **settings):
-    return get_head_node(pin({"head": {"image": image, **settings}})).spec | {"temp_dir": f"{home}/t {{user}}"}
+    chosen_directory = {"temp_dir": f"{home}/t {{user}}", "private_dirs": []}
+    return get_head_node(pin({"head": {"image": image, **settings}})).spec | chosen_directory
 
 
 def run(home, argv, **environ):
@@ -212,9 +213,23 @@ def test_new_files_are_saved_beside_earlier_ones_and_without_mounted_ones(home):
     assert (home / "rm").exists()
 
 
-def test_an_image_is_not_searched_if_home_and_working_directory_are_mounts(home):
+def test_new_files_elsewhere_in_the_container_are_saved_without_packages_and_scratch(home):
+    written = ["app/out/my model", "tmp/ray_results/w", "tmp/ray_results/x", "srv/beside", "opt/model.bin"]
+    scratch = ["tmp/ray/address", "tmp/tmpab12", "usr/sbin/docker-init", "opt/env/site-packages/six.py", "etc/mtab"]
+    write_files(home / "layer", "new", *written, *scratch, "srv/data/mounted")
+    added = [*written, *scratch, "tmp/ray_results", "srv", "srv/data", "srv/data/mounted"]
+    changes = "\n".join([*(f"A /{name}" for name in added), "C /tmp", "C /app/out"])
+    spec = make_spec(home)
+    environ = {"STATE": "false a b", "CHANGES": changes, "LAYOUT": f"/app:{home}:/srv/data:"}
+    assert run(home, build_container_command(spec, "release"), **environ).returncode == 0
+    (saved,) = home.glob(".sage/logs/*/job_files_container_*")
+    assert {str(path.relative_to(saved)) for path in saved.rglob("*") if path.is_file()} == set(written)
+    assert (saved.stat().st_mode & 0o777, (home / "rm").exists()) == (0o700, True)
+
+
+def test_a_container_in_which_jobs_wrote_only_to_mounts_leaves_nothing(home):
     assert release_with_files(home, ["ray_results/run"], f"/app:{home}:").returncode == 0
-    assert ((home / "diff").exists(), (home / "rm").exists()) == (False, True)
+    assert ((home / "cp").exists(), (home / "rm").exists()) == (False, True)
 
 
 def test_a_container_whose_files_cannot_be_saved_is_kept(home):
@@ -316,3 +331,17 @@ def test_the_watch_reports_a_missing_container_and_creates_none(home):
     done = run(home, build_container_command(make_spec(home), "watch"))
     assert parse_answer_as_type(WatchMessage, done.stdout, "head")["heartbeat"]["running"] == []
     assert not (home / "run").exists()
+
+
+@pytest.mark.parametrize("exists", [False, True])
+def test_the_default_temp_dir_is_mounted_from_below_a_private_directory(home, exists):
+    make_program(home / "bin/id", f'#!/bin/sh\n[ "$1" = -un ] && echo ann || echo {home.stat().st_uid}\n')
+    if exists:
+        (home / "t ann/job_files").mkdir(parents=True)
+    for _ in range(2):
+        done = run(home, build_container_command(make_spec(home) | {"private_dirs": ["temp_dir"]}, "start"))
+        assert done.returncode == 0, done.stderr
+    assert f"{home}/t ann.private/ray:{home}/t ann" in (home / "run").read_text().splitlines()
+    assert (home / "t ann").resolve() == home / "t ann.private/ray"
+    assert (home / "t ann.private").stat().st_mode & 0o777 == 0o700
+    assert (home / "t ann/job_files").is_dir() == exists

@@ -10,6 +10,7 @@ import time
 import zipfile
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -18,7 +19,8 @@ from sage_cluster.model import NodeResult, OperationResult
 from sage_cluster.on_node.session import saved_job_files, session_files
 from sage_cluster.on_node.session.saved_job_files import report_job_files
 from sage_cluster.on_node.session.session_files import create_session_symlinks, remove_sessions, save_job_files
-from sage_cluster.on_node.session.stop import stop
+from sage_cluster.on_node.session.stop import plan_stop, stop
+from sage_cluster.on_node.starting.start import build_ray_environ
 from tests.support.sessions import SESSION, make_session
 from tests.support.waiting import wait_for
 
@@ -120,6 +122,35 @@ def test_a_stop_says_where_the_files_are(temp_dir, log_dir, capsys, monkeypatch)
     response = stop({**places, "grace": 1, "cluster": "192.0.2.1", "role": "worker"})
     print_result(OperationResult("stop", (NodeResult("head", True, "stopped", details=dict(response)),)))
     assert f"head: files that jobs wrote are kept in {log_dir / SAVED} (22 bytes)" in capsys.readouterr().out
+
+
+def test_a_dry_run_names_the_place_only_if_a_job_had_one(temp_dir, log_dir):
+    spec = {"temp_dir": str(temp_dir), "log_dir": str(log_dir), "cluster": "192.0.2.1", "role": "worker"}
+    make_session(temp_dir, SESSION)
+    assert plan_stop(spec) == {"ends": []}
+    write(temp_dir / SESSION, WRITTEN)
+    before = read(temp_dir)
+    assert plan_stop(spec) == {"ends": [], "keeps_job_files_in": str(log_dir)}
+    assert read(temp_dir) == before
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["working_dir", "py_modules"])
+@pytest.mark.parametrize("own_limit", ["", "15"])
+def test_ray_evicts_no_upload_unless_the_user_sets_a_limit(monkeypatch, kind, own_limit):
+    from ray._private.runtime_env.plugin import RuntimeEnvPluginManager  # noqa: PLC0415 - Ray is slow to import
+
+    variable = f"RAY_RUNTIME_ENV_{kind.upper()}_CACHE_SIZE_GB"
+    spec = {"gcs_storage": False, "role": "worker", "temp_dir": "", "cluster": "", "sage_home": ""}
+    environ = build_ray_environ(spec, SimpleNamespace(environ={variable: own_limit} if own_limit else {}), {})
+    monkeypatch.setenv(variable, environ.get(variable, "10"))
+    deleted = []
+    plugin = SimpleNamespace(name=kind, delete_uri=lambda uri, _: deleted.append(uri) or 10**10)
+    cache = RuntimeEnvPluginManager().create_uri_cache_for_plugin(plugin)
+    for uri in ("first", "second"):
+        cache.add(uri, 10**10)
+        cache.mark_unused(uri)
+    assert deleted == (["first"] if own_limit else [])
 
 
 def test_a_job_that_wrote_nothing_leaves_nothing(temp_dir, log_dir):
