@@ -65,6 +65,7 @@ sage-cluster: |
   | With a token, other users and machines are refused on all of Ray's ports; before Ray 2.61 they can read [metrics](operations.md#rays-own-metrics) | `robot/team.robot` |
   | Jobs need the token; status, repairs and the dashboard work with it | `integration/sage_cluster/test_supervisor.py` |
   | The token is readable only by its owner, and appears in no command line | `test_authentication.py`, `test_agent.py` |
+  | Other users of a node see no setting, code or output in the default directories; a removed worker keeps no variable or token | `test_other_users.py`, `test_privacy.py` |
   | A token that `ray.init()` left on a node has no effect | `test_dashboard_host.py` |
   | A supervisor on the head has its own SSH key, without forwarding; `uninstall` revokes it, and your key is never copied | `robot/team.robot` |
   | Host keys are checked as OpenSSH checks them. A new key that cannot be recorded is refused, as is a host certificate without principals | `test_ssh_known_hosts.py` |
@@ -81,7 +82,7 @@ sage-cluster: |
   | A release that is copied from a node is never unpacked, built or run on the controller, and can name only packages of your index | `test_release_porting.py` |
   | Only the SSH user's Ray processes belong to the cluster; another user's Ray is reported and left alone | `test_on_node_owners.py` |
   | Another user cannot block or forge a node's lock | `test_on_node_lock.py` |
-  | A `temp_dir` that another user owns or linked is refused. Others cannot write there after the start, until a job runs: Ray 2.60 then makes it writable again | `test_on_node_owners.py` |
+  | A `temp_dir` that another user owns or linked is refused. Others cannot write to one that you chose after the start, until a job runs: Ray 2.60 then makes it writable again | `test_on_node_owners.py` |
   | Sessions that another user puts in `temp_dir` do not block a start, and their logs are not shown | `test_on_node_owners.py` |
   | Long-running helper programs exit when the controller is gone | `test_on_node_watch.py`, `test_on_node_probe.py` |
   | Uploads omit secrets, private keys and links to other files. Other users of a node may be able to read a working directory that Ray has unpacked | `test_deployment_source.py`, `test_uploads.py` |
@@ -196,9 +197,21 @@ sage-cluster restart: |
   only at the next request. An application that was short of replicas keeps those that it had. After an interruption, the repeated command
   waits for the replicas of the first attempt, unless you add `--no-check`.
 
-  An undeclared application keeps the classes that it was deployed with, while its restarted replicas import their modules from their
-  node's release. A roll warns of this before it stops anything. A deployment that sets `PYTHONPATH` in its own `ray_actor_options` chooses its
-  code itself.
+  Every deployment of a declared application has that release first on its `PYTHONPATH`, also one with its own `runtime_env`; only one in
+  its own image has not. Serve's dashboard then shows `sage_pinned_application:build` as the import path. A move ends a deployment's only
+  replica before its successor runs, so the roll names it, and asks at a terminal.
+
+  Unless `work.mix_releases` is true, a roll or `worker restart` refuses to change the release under these applications:
+
+  | application | how a request would meet both releases |
+  |---|---|
+  | declared, running several deployments | Serve replaces the deployments side by side |
+  | undeclared | it keeps the classes that it was deployed with, while restarted replicas import modules from their node's release |
+
+  The check sees neither calls between applications nor deployments that the new release adds. Use `restart` for those.
+
+  During a drain, Serve ends each replica after its requests. Before Ray 2.60 Serve does not notice a drain, so the managers tell its
+  controller. Requests that outlast `cluster.drain_timeout` fail, and the result names their deployments.
 
   #### An upgrade of Python, Ray or the image
 
@@ -269,8 +282,8 @@ sage-cluster reconcile: |
 
   After the machines are reinstalled, the first operator or supervisor to use them restores the definition from its [cache](state.md). For a
   new cluster instead, end the supervisors (`recovery.enabled: false`, or `supervisor uninstall`) and start from a file in a new directory.
-  Colleagues' old files then manage the new cluster, and count as predating it. They must delete their token file
-  (`cluster.auth_token_path`) and old host keys (`ssh-keygen -R HOST`).
+  Colleagues' old files then manage the new cluster, and count as predating it. They must delete a token file that
+  `cluster.auth_token_path` names, and old host keys (`ssh-keygen -R HOST`).
 
 sage-cluster deploy: |
   A directory that is no installable package goes onto Ray's `PYTHONPATH` as it is, without a test import. That includes one with uv's
@@ -329,8 +342,8 @@ sage-cluster deploy: |
 
   #### Replace a node's packages
 
-  `deploy.replaceable` lets a release bring other versions than the node has installed. The node's own files do not change. `config init`
-  writes `["*"]`, so a lock wins. Ray is never replaced: a lock with another Ray is refused.
+  `deploy.replaceable` lets a release bring other versions than the node has installed. The node's own files do not change. The
+  default is `["*"]`, so a lock wins. Ray is never replaced: a lock with another Ray is refused.
 
   | entry | effect |
   |---|---|
@@ -406,7 +419,7 @@ sage-cluster status: |
   | `agent died` | the raylet followed one of its agents |
   | `ray error` | the raylet or GCS aborted, or the raylet gave up on the GCS; `detail` quotes its error |
   | `files deleted` | Ray's sockets or logs are gone from `temp_dir` |
-  | `address changed` | it has lacked the address that Ray uses for five times `recovery.hung_after`; the repair starts Ray at the new one |
+  | `address changed` | it lacks the address that Ray uses; the repair starts Ray at the new one |
   | `unknown` | nothing explains it, as after SIGKILL, a hang or a network outage |
 
   A silent node's `incident` alert says `unknown`, and the later alerts have what it shows once it is back. In an [image](deploy.md#run-ray-in-an-image), a
@@ -630,8 +643,9 @@ sage-lab up: |
   |---|---|---|---|
   | `user`, `key` | all | required | the SSH user, and its private key on the controller |
   | `known_hosts` | all | `~/.ssh/known_hosts` | the machines' host keys |
-  | `temp_dir` | all | `/tmp/ray` | Ray's directory; evidence includes Ray's logs only from below `/tmp/ray` |
-  | `log_dir` | all | the managers' default | where the logs of ended sessions are kept |
+  | `temp_dir` | all | the lab's own; `/tmp/ray` if dedicated | Ray's directory. Unless dedicated, `/tmp/ray` and a directory with a Ray session are refused |
+  | `dedicated` | all | `false` | `true` if [nobody else uses the machines](labs.md#shared-machines) |
+  | `log_dir` | all | the lab's own; the managers' default if dedicated | where the logs of ended sessions are kept |
   | `num_cpus`, `object_store_memory` | all | detected by Ray | each node's resources |
   | `port` | all, or one machine | 22 | the SSH port |
   | `become` | all, or one machine | `sudo` | `sudo` without a password, `login` as root with the same key, or `none` |
@@ -710,7 +724,7 @@ sage-test check: |
   | `head lost` on a worker, or `lost for good` on the head | error |
   | one space between a request and its check: `ask=GET /price expect=42` | error, also in a real run |
   | one space before a named argument elsewhere: `python job.py timeout=30` | warning; a real run also lists it as not checked. Write `timeout\=30` if it is text |
-  | an unknown variable, an unset `{{env.NAME}}`, or a latency limit without a unit | warning |
+  | an unknown variable, or an unset `{{env.NAME}}` | warning |
   | a fault of the GCS or dashboard on a worker, with no `head move` before it | warning |
   | a wrong value in the Variables table or a variable file | warning, because a run may replace it |
   | an operation whose result no step reads | warning; if it fails in a run, so does the test |
@@ -736,7 +750,7 @@ sage-test run: |
   - `SAGE_ACCELERATION` demands Vagrant's machines with that acceleration. The run creates them only if `SAGE_LAB_PROVIDER` is `vagrant` or
     `vm`. Any other lab is an error.
   - Beside the machines of `vagrant up`, a run creates a lab of another name only if `SAGE_LAB_PROVIDER` is set. This includes parallel runs.
-  - A run warns if another run built the lab and still uses it. Give each its own `SAGE_LAB`.
+  - A run is refused if another run built the lab and still uses it. Give each its own `SAGE_LAB`.
   - If a lab does not come up, its logs are kept in `results/failed-up/`.
 
   #### Cancelled runs
@@ -835,10 +849,10 @@ sage-test try: |
   On other labs than new containers, a job gets two workers. An application that needs more resources is stopped within seconds, with the
   option to use. A [topology](#topology-keys) sets the real memory. Ray listens on its default ports.
 
-  The cluster has a new file's `cluster.keepalive` of 10 s; `--env RAY_grpc_client_keepalive_time_ms=300000` tests
+  The cluster has a `cluster.keepalive` of 10 s, so that a power cut costs little time; `--env RAY_grpc_client_keepalive_time_ms=300000` tests
   [Ray's default](operations.md#fast-failover).
 
-  An unset secret is an error before a lab is made. `--env API_KEY=$API_KEY` hides nothing, and gets a warning.
+  An unset secret is an error before a lab is made. So is `--env API_KEY=$API_KEY`, which would hide nothing.
 
   #### The default faults
 
@@ -901,7 +915,7 @@ sage-test try: |
   - One run at a time can use a warm lab. Give a second one its own `SAGE_LAB`.
   - Only machines that a run created are kept warm, not those of `sage-lab up`, `vagrant up` or an inventory. To pytest, `warm` means `1`.
   - Ray keeps its daemons' logs, its key-value store, the packages that a script uploads itself, and its records of ended jobs and actors,
-    which include their environment. Serve's own metrics go on counting, and `Metric Should Be` warns of that.
+    which include their environment. Serve's own metrics go on counting, so `Metric Should Be` is inconclusive for them.
   - An unchanged list of packages is not resolved again, so it gets no newer releases.
 
 sage-test explore: |

@@ -18,12 +18,12 @@ Settings of every node: |
 cluster: |
   ### Keepalive
 
-  Setting `keepalive` also shortens the timeout of a ping from 120 s to 75 s. The head's `--system-config` carries it to every node and driver.
+  The head's `--system-config` carries `keepalive` to every node and driver.
   Your own `RAY_grpc_client_keepalive_time_ms` in `head.env` disables the key; set that variable on all nodes, or Ray answers "too many pings".
 
-  A machine that reboots refuses the ping, so its tasks are retried soon after it is back. If it stays off, they are retried within that timeout,
-  or within twice that if Ray then queries the dead raylet on an idle connection. A shorter timeout would fail tasks on nodes that Ray still
-  considers alive. See the [measurements](measurements.md#failover).
+  A machine that reboots refuses the ping, so its tasks are retried soon after it is back. If it stays off, they are retried 60 s after
+  the ping, or twice that if Ray then queries the dead raylet on an idle connection. That limit is gRPC's, and also ends a call to a paused
+  actor. See the [measurements](measurements.md#failover).
 
   ### Packages and locks
 
@@ -60,7 +60,7 @@ cluster: |
 
   Pruning follows no link. In a running Ray it deletes only your own files that are named like logs, and that no process uses. If the logs in
   use take a quarter of the disk, or exceed the limit on a filling disk, the largest are cut too. Whoever follows a job's cut output has to
-  follow it anew. A running worker's log `NAME` goes on as `worker-cutN-NAME`, from which Ray forwards the new lines to the driver. Its last
+  follow it anew. A running worker's log `NAME` goes on as `worker-cutN-NAME`, `raylet.err` as `raylet-cutN-raylet.err`, and `gcs_server.err` likewise, from which Ray forwards the new lines to the driver. Its last
   lines before the cut are in `NAME.0`, and `NAME` itself says so.
 
   With over 1,000 log files, `status` uses a measurement that can be ten minutes old.
@@ -68,7 +68,7 @@ cluster: |
   Each start, repair and stop deletes the objects that the node's ended raylet spilled, in every directory of Ray's spilling configuration.
   With TLS, only the first directory is known.
 
-  Ray itself limits the caches of runtime environments, by default to 10 GB for each kind. We do not prune them; a restart of the node frees them.
+  Ray itself limits the caches of runtime environments, by default to 10 GB for each kind of packages. [Uploads](cluster.md#files-that-jobs-write) have no limit. A restart of the node frees both.
 
 recovery: |
   With `keep_workers`, set `RAY_gcs_rpc_server_reconnect_timeout_s` in `worker.env` for another limit than ten minutes.
@@ -79,7 +79,7 @@ recovery: |
 
   | event | when | further keys |
   |---|---|---|
-  | `incident` | a node is lost, and neither an operator nor the loss of its head stopped it; or it is [flapping](commands.md#flapping) | `reason`, `swings` |
+  | `incident` | a node is lost or [stalled](architecture.md#the-supervisor), and neither an operator nor the loss of its head stopped it; or it is [flapping](commands.md#flapping) | `reason`, `swings` |
   | `repaired`, `repair_failed` | a repair ends, unless it yielded to an operator or to the head's repair; `node` is `work` if declared work was not restored | `action`, `seconds`, `error` |
   | `quarantined`, `unhealthy`, `job_failed`, `job_given_up` | as in the [journal](state.md#journal-events); for jobs, `node` is `work` | as there |
   | `recovered` | the node runs again, with or without a repair | |
@@ -128,7 +128,7 @@ work: |
   Like `serve deploy`, `work.serve` replaces all applications that were deployed from a config. A configuration without any work leaves a
   running cluster's work alone, except in `reconcile`.
 
-  Running replicas keep a `user_config` that you remove; the command warns of this.
+  If you remove a `user_config`, Serve replaces the application's replicas, because running ones would keep the values.
 
 A declared job: |
   ### Job retries
@@ -198,7 +198,8 @@ An image: |
   | `~/ray_results`, and the caches of Hugging Face and PyTorch in `~/.cache` | on a mount, unless the image has files there |
   | the rest of the home | on a mount, unless the image has files there and the SSH user is root, or the image's settings point there |
   | new entries beside the image's files, in those directories or the working directory | copied out before the container is removed. From then on a directory is a mount, and a file is copied back in |
-  | changes to the image's own files and other directories, and `/tmp` | lost with the container; mount what you need |
+  | new entries elsewhere, as in `/tmp` | copied to `job_files_container_…` in the node's `log_dir`; the next container does not have them |
+  | changes to the image's own files; elsewhere, new packages and caches, `/tmp/tmp*`, and new entries of system directories such as `/usr`, `/etc` and `/var/lib` | lost with the container; mount what you need |
 
   If the copy fails, the container stays, and the error says why. A copy that outlasts the command goes on; repeat the command later.
   Files that are not on a mount yet are lost if you remove the container yourself, or if a power cut has damaged it. To get rid of a saved

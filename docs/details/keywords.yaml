@@ -235,7 +235,7 @@ Serve Application: |
   #### An application's secrets
 
   Export the secret, and write `environment=API_KEY={{env.SHOP_KEY}}` for a job or service. The placeholder may be part of a value, such as a
-  URL. The secret needs at least 6 characters, and may have several lines. A literal value under a name like `API_KEY` gets a warning.
+  URL. The secret needs at least 6 characters, and may have several lines. A literal value of that length under a name like `API_KEY`, or as a URL's password, is refused.
 
   | place | holds |
   |---|---|
@@ -264,8 +264,7 @@ Service Should Survive: |
   test. Rows are inconclusive if its requests fail or queue up, or if it already breaks another [promise](#promises). Every row
   shows its latency beside that of this baseline.
 
-  `expect_upgraded=` and the promises about writes are explained in [applications.md](applications.md#upgrades). A latency limit without a unit
-  means seconds.
+  `expect_upgraded=` and the promises about writes are explained in [applications.md](applications.md#upgrades). A latency limit needs a unit.
 
   #### How writes are judged
 
@@ -358,11 +357,12 @@ Start Dependency: |
   job, the server is restarted with the files that it had at `Submit Job`; one without files gets its `init=` again.
 
   - Dependencies on one spare share its node and link faults. `node=` chooses another spare of the [topology](labs.md).
-  - The servers have no password. On existing machines, Redis is open to the spare's network.
+  - On existing machines, the built-in servers require a random password. It is in their URL and in `NAME_PASSWORD`, such as
+    `REDIS_PASSWORD`. A server from your own `command` has the protection that you give it.
 
 Soak: |
-  The soak takes a sample after each recovery. It discards the first quarter and fits a Theil-Sen slope; fewer than six samples are
-  inconclusive. Over the run, threads, descriptors and connections may grow by 2, and memory by 8 MiB or 10 %, whichever is more.
+  The soak takes a sample after each recovery. It discards the first quarter and fits a Theil-Sen slope; fewer than six samples, or
+  faults with an effect, are inconclusive. Over the run, threads, descriptors and connections may grow by 2, and memory by 8 MiB or 10 %, whichever is more.
   `libraries/SageLibrary/stress/sampling.py` also limits the nodes' processes, files and logs.
 
 Stress: |
