@@ -1,4 +1,4 @@
-"""Compares task failover under two gRPC keepalive intervals: the recommended one and Ray's default.
+"""Compares task failover under two gRPC keepalive intervals: a short one and Ray's default.
 
 sage-cluster writes the recommended interval to new configuration files. The benchmark measures how long a power cut
 delays a task, and the task throughput when there are no faults.
@@ -23,7 +23,7 @@ from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS
 from sage_cluster.waiting import wait_until
 from sage_lab import Lab, Topology
 
-FAST_KEEPALIVE_VARIANT, RAY_DEFAULT_VARIANT = "new file", "Ray's defaults"
+FAST_KEEPALIVE_VARIANT, RAY_DEFAULT_VARIANT = "keepalive 10", "Ray's defaults"
 KEEPALIVE_BY_VARIANT = {FAST_KEEPALIVE_VARIANT: FAST_KEEPALIVE_SECONDS, RAY_DEFAULT_VARIANT: None}
 OUTAGE_SECONDS_BY_CASE = {"never returns": None, "returns after 10 s": 10.0}
 THROUGHPUT_METRIC = "tasks per second"

@@ -82,7 +82,7 @@ fix:
   "importing … did not end within … s": Check what the package does on import, or raise deploy.timeout.
   "importing … ended with status …: …": Fix the error in the message, then deploy again.
   EnvironmentNotFoundError: Correct conda_env, python_path or ray_command. `sage-cluster config check --resolve` shows where this node's value is set.
-  TokenError: Set cluster.auth_token_path to the token file that all nodes share, then restart the cluster.
+  TokenError: Make cluster.auth and cluster.auth_token_path match the running cluster, or restart it.
   StorageNotSupportedError: Set recovery.keep_workers to false, or install a Ray for Linux that has this storage on the head.
   LogNotFoundError: Name a log that the message lists; a head that never started has none.
   ConnectionError: Check which program listens on this port (`ss -ltnp`), then try again.

@@ -10,6 +10,7 @@ Suite Teardown    Tear Down The Lab
 Test Timeout      6 minutes
 
 Test Tags         defaults    service
+...               needs:dedicated-machine    may-skip:dedicated-machine
 
 
 *** Variables ***
@@ -26,6 +27,7 @@ A Cluster With Default Settings Runs A Task
     Given The Cluster Is Stopped
     And Add Ray To The User's Path On Nodes    head    worker-1
     And Create A Default Configuration For The Lab
+    And Turn The Token Off If Ray Is Too Old For One
     When Command Should Exit With    0    --config "${FILE}" start    start cluster: done
     Then Starting Again Should Only Print The Login Instructions
     And Standalone Script Should Run A Task On Nodes    head    worker-1
@@ -46,17 +48,23 @@ Add Ray To The User's Path On Nodes
     END
 
 Create A Default Configuration For The Lab
-    [Documentation]    Keeps all other defaults, except that the token is stored outside your home directory.
+    [Documentation]    Keeps all other defaults.
     Remove Directory    ${OUTPUT DIR}/defaults    recursive=True
     Command Should Exit With    0    --config "${FILE}" config init
     Command Should Exit With    0    --config "${FILE}" config get cluster.auth_token_path    .sage/tokens/
-    Command Should Exit With    0    --config "${FILE}" config set cluster.auth_token_path "${FILE}.token"
     Command Should Exit With    0    --config "${FILE}" config set head.host head
     Command Should Exit With    0    --config "${FILE}" config set workers_ssh_hosts worker-1
     FOR    ${key}    IN    ssh.user    ssh.key_path    ssh.known_hosts
         ${value}=    Get Setting    ${key}
         Command Should Exit With    0    --config "${FILE}" config set ${key} "${value}"
     END
+
+Turn The Token Off If Ray Is Too Old For One
+    [Documentation]    Such a Ray is refused, until the file says that the cluster may be open.
+    ${variables}=    Get Driver Environment
+    IF    $variables    RETURN
+    Command Should Exit With    1    --config "${FILE}" start    install Ray 2.52 or newer    set cluster.auth to false
+    Command Should Exit With    0    --config "${FILE}" config set cluster.auth false
 
 Get Raylet Pids
     [Documentation]    Returns the pid of each node's raylet. Fails if a node has none.
@@ -76,10 +84,10 @@ Get Driver Environment
     RETURN    RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH=/tmp/ray_sage_head/sage_cluster_auth_token
 
 Starting Again Should Only Print The Login Instructions
-    [Documentation]    The start prints the variables that a driver needs, or warns that this Ray has no tokens.
+    [Documentation]    The start prints the variables that a driver needs, or warns that the cluster has no token.
     ${before}=    Get Raylet Pids    head    worker-1
     ${variables}=    Get Driver Environment
-    VAR    ${advice}=    ${{ $variables or 'install Ray 2.52 or newer, which has tokens' }}
+    VAR    ${advice}=    ${{ $variables or 'Ray requires no token' }}
     Command Should Exit With    0    --config "${FILE}" start    start cluster: done    ${advice}
     ${after}=    Get Raylet Pids    head    worker-1
     Should Be Equal    ${after}    ${before}    the second start replaced a raylet

@@ -195,6 +195,8 @@ class Context:
         for host, port in surplus_workers:
             self._cluster.config.remove_worker_ssh_host(host, port)
         self._membership = ClusterMembership(self._cluster.config, [host for host, _ in surplus_workers])
+        if self.uses_external_commands:  # the commands decide on Ray's token, and the checks cannot get one from them
+            self._cluster.config.set("cluster.auth", False)
         if ray_env_assignment == TOKEN_MODE_ASSIGNMENT and not self.uses_external_commands:
             # The managers set this variable themselves. The file is not among the results, which are uploaded.
             self._cluster.config.set("cluster.auth_token_path", str(lab.directory / TOKEN_FILE_NAME))

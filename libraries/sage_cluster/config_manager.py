@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import sage_cluster.config
-from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
+from sage_cli.formats import CONFIG_FORMAT_VERSION, UPGRADE_ADVICE, describe_unsupported_format
 from sage_cluster.config.check import format_value, reject_empty_document, reject_skipped_entries, validate_document
 from sage_cluster.config.document import Document, parse, read_text
 from sage_cluster.config.edit import are_strictly_equal, edit_yaml, to_plain_data
-from sage_cluster.config.exposure import generate_token_path
+from sage_cluster.config.exposure import get_default_token_path
 from sage_cluster.config.foreign import convert_foreign_file, make_foreign_format_error, read_foreign_file
 from sage_cluster.config.importers.ansible_ini import is_ini_inventory
 from sage_cluster.config.locations import find_default_path
@@ -35,8 +35,7 @@ from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.state.writing import ConcurrentWriteError, get_file_version, lock_for_writing, write_text_atomically
 
 LOCK_TIMEOUT_SECONDS = 10.0
-COMMENTED_TOKEN_PATH_LINE = "# auth_token_path: ~/.sage/token"  # noqa: S105 - a comment of the first file
-ENABLE_AUTH_FALLBACK_LINE = "auth_fallback: true         # a Ray before 2.52, which has no tokens, starts without one"
+COMMENTED_AUTH_SETTING = "# auth: true "
 
 ConfigData = dict[str, Any]
 ResultT = TypeVar("ResultT")
@@ -223,17 +222,15 @@ class ConfigManager:
 
         self._update_file(replace_data, create_if_missing=True)
 
-    def create_default_config(self, *, auth: bool = False) -> Path:
+    def create_default_config(self, *, auth: bool = True) -> Path:
         """Create a default configuration file and return its path. Raises ConfigError if the file has content.
 
-        The file has explanatory comments, and only its owner can read it. ``auth`` turns on token authentication if the
-        cluster's Ray version supports it.
+        The file shows the defaults as comments, and only its owner can read it. ``auth=False`` turns the token off.
         """
         text = resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8")
-        auth_yaml = f"{ENABLE_AUTH_FALLBACK_LINE}\n  auth_token_path: {generate_token_path()}"
-        return self._create_file(text.replace(COMMENTED_TOKEN_PATH_LINE, auth_yaml) if auth else text)
+        return self._create_file(text if auth else text.replace(COMMENTED_AUTH_SETTING, "auth: false  "))
 
-    def import_config(self, source: str | os.PathLike[str], *, pool: str = "", auth: bool = False) -> Path:
+    def import_config(self, source: str | os.PathLike[str], *, pool: str = "", auth: bool = True) -> Path:
         """Convert another tool's cluster file to a new configuration file, and return the new file's path.
 
         The source can come from Ray's cluster launcher, SkyPilot, SAGE or Ansible. Settings that were not converted are
@@ -243,7 +240,7 @@ class ConfigManager:
         Raises ConfigError if the source lists no machines, or if the configuration file has content.
         """
         path = Path(source).expanduser()
-        auth_settings = {"auth_token_path": generate_token_path(), "auth_fallback": True} if auth else None
+        auth_settings = None if auth else {"auth": False}
         text = convert_foreign_file(str(path), read_foreign_file(path), pool, auth_settings)
         try:
             return self._create_file(text)
@@ -255,7 +252,7 @@ class ConfigManager:
         """Enable token authentication, effective at the next cluster start. Returns False if it is already enabled."""
         if self.load().cluster.auth_token_path:
             return False
-        self.set("cluster.auth_token_path", generate_token_path())
+        self.unset("cluster.auth")
         return True
 
     def _create_file(self, text: str) -> Path:
@@ -275,7 +272,8 @@ class ConfigManager:
                 if is_ini_inventory(text):
                     raise make_foreign_format_error(self._path, "ansible")
                 document = parse(self._path, text)
-                self._cache_entry = (file_version, document, validate_document(self._path, document))
+                config = validate_document(self._path, document).with_default_token(get_default_token_path(self._path))
+                self._cache_entry = (file_version, document, config)
             return self._cache_entry[1:]
 
     def _pin_worker_names_before_removal(self, worker: Worker) -> None:
@@ -314,7 +312,7 @@ class ConfigManager:
                 file_version = get_file_version(locked_path)
                 is_new_file = create_if_missing and not os.path.lexists(locked_path)
                 old_document = parse(self._path, "" if is_new_file else read_text(self._path))
-                if problem := describe_unsupported_format(old_document.data):
+                if problem := describe_unsupported_format(old_document.data, CONFIG_FORMAT_VERSION):
                     raise NewerFormatError(problem, where=str(self._path), fix=UPGRADE_ADVICE)
                 data = self._copy_document_data(old_document)
                 result = edit_data(data, old_document)

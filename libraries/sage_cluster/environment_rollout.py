@@ -44,6 +44,7 @@ class EnvironmentRollout:
         self._is_managed = context.config.load().uses_managed_environment
         self._target = open_environment(context)
         self._was_head_running = False
+        self._initial_hold = context.config.gather_hold_evidence().recorded_hold
         self._failures_by_node: dict[str, NodeResult] = {}
 
     def make_planner(self) -> DryRunPlanner:
@@ -68,9 +69,10 @@ class EnvironmentRollout:
 
     def check_restart(self) -> None:
         """Check that the nodes could start in the staged environment. Raises RefusedError."""
-        config = self._target.load_config()
-        head, workers, check = get_head_node(config), get_worker_nodes(config), self._should_check
-        prepare_restart(self._context, head, workers, "nothing was stopped", check=check, environment=self._target)
+        with self._context.config.assume_restarted():
+            config = self._target.load_config()
+            head, workers, check = get_head_node(config), get_worker_nodes(config), self._should_check
+            prepare_restart(self._context, head, workers, "nothing was stopped", check=check, environment=self._target)
 
     def start(self, start_cluster: ClusterAction, stop_cluster: ClusterAction) -> list[OperationResult]:
         """Start the cluster in the environment that `stage` chose.
@@ -160,6 +162,8 @@ class EnvironmentRollout:
         self._context.report("cluster", f"returning to {restored}")
         self._context.journal.record("environment rolled back", failed=self._target.name, restored=previous_environment)
         stop_cluster()
+        if self._initial_hold:  # the previous Ray may be too old for a token
+            self._context.coordinator.record_held_settings(self._initial_hold)
         save_selection(self._context, EnvironmentSelection(current=previous_environment))
         results = start_cluster()
         outcome_text = "runs again" if all(result.success for result in results) else "has problems too"

@@ -185,8 +185,12 @@ def render_sage_config(
             "workers": [{"host": machine.name} for machine in nodes if machine.role == "worker"],
         },
         "remote": program_paths,
-        # Nodes on one machine slow each other down when they start in parallel, and a slow Ray start times out.
-        "cluster": {"start_concurrency": (os.cpu_count() or 1) + 1},
+        "cluster": {
+            # Nodes on one machine slow each other down when they start in parallel, and a slow Ray start times out.
+            "start_concurrency": (os.cpu_count() or 1) + 1,
+            # The network is isolated, the nodes may have a Ray without tokens, and tests run plain Ray clients there.
+            "auth": False,
+        },
     }
 
     return _dump_yaml(config)
@@ -209,7 +213,7 @@ def scale_ssh_timeout(ssh_config_path: Path, slowdown: float) -> None:
     )
 
 
-def write_static_lab_configs(directory: Path, inventory: Inventory) -> None:
+def write_static_lab_configs(directory: Path, inventory: Inventory, node_defaults: Mapping[str, str]) -> None:
     """Write the OpenSSH and SAGE configuration files for the inventory's machines into ``directory``."""
     key_path, known_hosts_path = Path(inventory.machines[0].key), Path(inventory.known_hosts)
     host_blocks = [
@@ -218,15 +222,20 @@ def write_static_lab_configs(directory: Path, inventory: Inventory) -> None:
     ]
     host_blocks.append(_format_wildcard_host_block(inventory.machines[0].user, key_path, known_hosts_path))
     (directory / "ssh_config").write_text("\n".join(host_blocks), encoding="utf-8")
-    (directory / "config.yaml").write_text(render_sage_config_from_inventory(inventory), encoding="utf-8")
+    (directory / "config.yaml").write_text(
+        render_sage_config_from_inventory(inventory, node_defaults), encoding="utf-8"
+    )
 
 
-def render_sage_config_from_inventory(inventory: Inventory) -> str:
+def render_sage_config_from_inventory(inventory: Inventory, node_defaults: Mapping[str, str]) -> str:
     """Return the SAGE cluster configuration for the inventory's machines as YAML. Spare nodes are omitted."""
     head = inventory.machines[0]
     workers = [machine for machine in inventory.machines if machine.role == "worker"]
     setting_names = ("temp_dir", "log_dir", "num_cpus", "object_store_memory")
-    node_settings = {key: value for key in setting_names if (value := getattr(inventory, key)) is not None}
+    node_settings = {
+        **node_defaults,
+        **{key: value for key in setting_names if (value := getattr(inventory, key)) is not None},
+    }
     # Spares can join as workers, so use a spare's Ray and Python paths if there is no worker.
     worker_for_program_paths = (
         workers or [machine for machine in inventory.machines if machine.role == "spare"] or [head]

@@ -6,7 +6,7 @@ import json
 from uuid import uuid4
 
 from sage_cluster.config.schema import is_loopback
-from sage_cluster.errors import ConnectTimeoutError
+from sage_cluster.errors import ConnectTimeoutError, NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import parse_answer
 from sage_cluster.on_node import main
@@ -14,10 +14,14 @@ from sage_cluster.on_node.cluster_record import record
 
 
 class Witnesses:
-    """Each has a directory of its own. Those that are ``away`` do not answer."""
+    """Each has a directory of its own. Those that are ``away`` do not answer.
+
+    ``head_auth_environ`` is a played head's answer about a token that the file does not name; None if it is stopped.
+    """
 
     def __init__(self, monkeypatch):
         self.away = set()
+        self.head_auth_environ = None
         self._cluster = uuid4().hex
         real = RayNodes.sync_shared_state
 
@@ -26,6 +30,16 @@ class Witnesses:
             return real(nodes, node, *arguments) if is_served else self.sync_shared_state(node, *arguments)
 
         monkeypatch.setattr(RayNodes, "sync_shared_state", sync_shared_state)
+        real_fetch = RayNodes.fetch_client_auth_environ
+
+        def fetch_client_auth_environ(nodes, head):
+            if is_loopback(head.target.host) or not head.follows_head_token:
+                return real_fetch(nodes, head)
+            if self.head_auth_environ is None:
+                raise NodeError("the head was stopped", where=head.name)
+            return self.head_auth_environ
+
+        monkeypatch.setattr(RayNodes, "fetch_client_auth_environ", fetch_client_auth_environ)
 
     def spec(self, node):
         return {**node.spec, "temp_dir": f"/tmp/{self._cluster}/{node.name}"}

@@ -8,6 +8,7 @@ import threading
 import pytest
 from hypothesis import HealthCheck, is_hypothesis_test, settings
 
+from sage_cluster.config import exposure
 from sage_cluster.on_node.session import state_files
 from tests.support.witnesses import Witnesses
 
@@ -34,6 +35,7 @@ def _files_of_nodes(tmp_path_factory):
     """Programs for nodes run on this machine here: they must not touch its user's state, or its Ray's address."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(state_files, "STATE_ROOT", str(tmp_path_factory.mktemp("state")))
+        patch.setattr(exposure, "TOKENS_DIRECTORY", str(tmp_path_factory.mktemp("tokens")))
         patch.setenv("RAY_TMPDIR", str(tmp_path_factory.mktemp("ray")))
         yield
 

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from sage_cli.formats import FORMAT_VERSION
+from sage_cli.formats import CONFIG_FORMAT_VERSION, FORMAT_VERSION
 from sage_cluster import ConfigManager
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import NewerFormatError
@@ -29,7 +29,7 @@ REFUSED = f"a newer release wrote it: its format is {NEWER}"
 def by_a_newer_release(path):
     """Raise the version in a file that this release has written; its content then."""
     text = path.read_text()
-    forms = ('"format_version": {}', "format_version: {}", '"format version": [{}')
+    forms = ('"format_version": {}', '"format version": [{}')
     [form] = [form for form in forms if form.format(FORMAT_VERSION) in text]
     path.write_text(text.replace(form.format(FORMAT_VERSION), form.format(NEWER)))
     return path.read_text()
@@ -42,9 +42,11 @@ def a_run():
 
 def test_a_configuration(tmp_path):
     config = ConfigManager(tmp_path / "config.yaml")
-    content = by_a_newer_release(config.create_default_config())
+    text = config.create_default_config().read_text()
+    assert f"format_version: {FORMAT_VERSION + 1}" in text, "earlier releases would start it without a token"
+    config.path.write_text(content := text.replace(f"format_version: {CONFIG_FORMAT_VERSION}", "format_version: 99"))
     for use in (config.load, lambda: config.set("head.host", "a"), lambda: config.unset("format_version")):
-        with pytest.raises(NewerFormatError, match=REFUSED):
+        with pytest.raises(NewerFormatError, match="a newer release wrote it: its format is 99"):
             use()
     assert config.path.read_text() == content
 

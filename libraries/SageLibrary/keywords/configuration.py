@@ -22,7 +22,7 @@ from robot.api import logger
 from robot.api.deco import keyword
 from robot.api.types import Secret
 
-from sage_cli.formats import FORMAT_VERSION_ENTRY
+from sage_cli.formats import CONFIG_FORMAT_VERSION, FORMAT_VERSION_KEY
 from sage_cluster import ConfigManager
 from sage_cluster.cli import main
 from sage_cluster.cli.config import is_known_key, make_unknown_key_error
@@ -409,12 +409,12 @@ class ConfigFileKeywords(Component):
         )
         actual, expected_data = yaml.safe_load(imported_path.read_text()), yaml.safe_load(expected)
         # Rows may omit the keys that every new file has.
+        expected_with_version = {FORMAT_VERSION_KEY: CONFIG_FORMAT_VERSION, **expected_data}
         expected_with_defaults = {
-            **FORMAT_VERSION_ENTRY,
-            **expected_data,
+            **expected_with_version,
             "cluster": INITIAL_CLUSTER_SECTION | expected_data.get("cluster", {}),
         }
-        if actual not in (expected_data, {**FORMAT_VERSION_ENTRY, **expected_data}, expected_with_defaults):
+        if actual not in (expected_data, expected_with_version, expected_with_defaults):
             raise AssertionError(f"the configuration was {actual}, should be {expected_data}")
 
     @keyword(tags=[CHECK_TAG])

@@ -70,7 +70,7 @@ class LabKeywords(Component):
           ``documented`` for Ray's defaults.
         - ``FULL_RAY``: ``true`` runs an ordinary Ray in spite of ``lean=True``.
         - ``RAY_ENVIRONMENT``: ``NAME=value``, added to Ray's environment on all nodes. ``RAY_AUTH_MODE=token`` makes
-          ``sage-cluster`` start the cluster with a token, which it otherwise lacks.
+          ``sage-cluster`` start the cluster with a token, which only a lab of existing machines has anyway.
 
         The environment variables ``SAGE_LAB_TOPOLOGY``, ``SAGE_LAB_PROVIDER``, ``SAGE_LAB_INVENTORY`` and
         ``SAGE_LAB_RAY`` select, in that order, the topology file, the kind of machine, an inventory of existing
@@ -101,6 +101,7 @@ class LabKeywords(Component):
             )
             if (warm := self.context.warm) and not warm.record.own_files:
                 warm.record.own_files = list_own_files(self.context)
+        self.skip_if_test_would_harm_neighbours()
         previous_config = self.context.lab.config_path.read_bytes() if self._is_cluster_left_running else None
         self.context.restore_initial_configuration()
         is_own_manager = hasattr(self.context.cluster, "operations")  # other managers know neither option
@@ -217,10 +218,12 @@ class LabKeywords(Component):
 
         Stop the cluster first. Before you start it again, set ``cluster.python_version`` and ``cluster.ray_version``,
         so that the cluster manager installs Python and Ray itself. These installations are removed when the test or
-        suite ends. Fails if the permissions of a node's Python or Ray cannot be changed.
+        suite ends. Fails if the permissions of a node's Python or Ray cannot be changed. Skips the test on existing
+        machines that are not dedicated.
 
         | Hide Python On All Nodes |
         """
+        self.skip_unless_supported(Capability.DEDICATED_MACHINE)
         for key in ("python_path", "ray_command", "conda_env"):
             for section in ("head", "worker", "remote"):
                 self.context.cluster.config.unset(f"{section}.{key}")

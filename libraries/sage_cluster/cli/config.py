@@ -26,7 +26,7 @@ INVALID_VALUE_PLACEHOLDER = "an invalid value"
 KEYS_REQUIRING_RAY_RESTART = (
     *("cluster.keepalive", "cluster.image", "cluster.python_version", "cluster.ray_version"),
     *("head", "worker", "remote", "worker_groups", "workers_ssh_hosts", "ssh.workers"),
-    *("cluster.auth_token_path", "recovery.keep_workers"),
+    *("cluster.auth", "cluster.auth_token_path", "recovery.keep_workers"),
 )
 """Configuration keys whose changes take effect only when Ray restarts. Their subkeys are included."""
 
@@ -184,9 +184,12 @@ def config_list(call: CliInvocation) -> None:
 @click.pass_obj
 def config_diff(call: CliInvocation) -> None:
     """List the values that differ from the defaults."""
+    from sage_cluster.config.exposure import get_default_token_path
     from sage_cluster.config.reference import get_default_settings
 
     default_values = get_default_settings()
+    if call.config_manager.load().cluster.auth:
+        default_values["cluster.auth_token_path"] = get_default_token_path(call.config_manager.path)
     settings = {
         key: value
         for key, value in _load_flat_settings(call.config_manager).items()
@@ -213,7 +216,7 @@ def config_edit(call: CliInvocation) -> None:
 
 def _validate_and_print_summary(manager: ConfigManager, *, show_sources: bool = False) -> None:
     from sage_cluster.cli.resolved import print_setting_sources, print_settings, resolve_nodes
-    from sage_cluster.config.check import get_keepalive_advice, iter_setting_warnings
+    from sage_cluster.config.check import iter_setting_warnings
     from sage_cluster.config.exposure import format_open_ports_warning
 
     loaded_config = manager.validate()
@@ -226,8 +229,6 @@ def _validate_and_print_summary(manager: ConfigManager, *, show_sources: bool = 
     )
     for warning in (*iter_setting_warnings(loaded_config), *open_port_warnings):
         click.echo(f"{manager.path}: warning: {warning}", err=True)
-    if keepalive_advice := get_keepalive_advice(loaded_config):
-        click.echo(f"{manager.path}: note: {keepalive_advice}", err=True)
     nodes = resolve_nodes(loaded_config, include_ssh_settings=show_sources)
     if wants_json():
         print_json([asdict(node) for node in nodes])

@@ -28,7 +28,7 @@ from sage_cluster.cli.jobs import job
 from sage_cluster.cli.login import ssh
 from sage_cluster.cli.logs import logs
 from sage_cluster.cli.nodes import head, worker
-from sage_cluster.cli.questions import confirm_stop
+from sage_cluster.cli.questions import confirm_roll, confirm_stop
 from sage_cluster.cli.sage_names import register_sage_names
 from sage_cluster.cli.setup_ssh import setup_ssh
 from sage_cluster.cli.status import status, wait
@@ -121,7 +121,7 @@ def stop(call: CliInvocation, force: bool, yes: bool, dry_run: bool) -> None:
 @click.option(
     "--rolling", is_flag=True, help="Drain and restart the workers one at a time, and wait for Serve's replicas."
 )
-@click.option("--auth", is_flag=True, help="Turn on token authentication (sets cluster.auth_token_path).")
+@click.option("--auth", is_flag=True, help="Turn token authentication back on (removes cluster.auth: false).")
 @no_check_option
 @yes_option
 @dry_run_option
@@ -130,7 +130,10 @@ def restart(call: CliInvocation, rolling: bool, auth: bool, no_check: bool, yes:
     """Stop the cluster, then start it again."""
     if auth and (rolling or dry_run):
         raise click.UsageError("--auth restarts the head and changes the file: leave out --rolling and --dry-run.")
-    confirm_stop(call, "Restart the cluster, and end its jobs?", yes or rolling or dry_run, "cluster")
+    if rolling:
+        confirm_roll(call, yes or dry_run)
+    else:
+        confirm_stop(call, "Restart the cluster, and end its jobs?", yes or dry_run, "cluster")
     run_operation(
         call,
         lambda manager: manager.restart_cluster(

@@ -16,19 +16,18 @@ from typing import Any, NamedTuple, get_args, get_origin
 from pydantic import BaseModel, ValidationError
 from pydantic.fields import FieldInfo
 
-from sage_cli.formats import FORMAT_VERSION_KEY, UPGRADE_ADVICE, describe_unsupported_format
+from sage_cli.formats import CONFIG_FORMAT_VERSION, FORMAT_VERSION_KEY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_cluster.config.document import Document, KeyPath
 from sage_cluster.config.foreign import detect_foreign_format, make_foreign_format_error
 from sage_cluster.config.migration import find_stored_key, migrate_config, migrate_key
 from sage_cluster.config.misspelt_guards import find_meant_guard
 from sage_cluster.config.node_settings import NodeSettings
-from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS, Config, is_loopback
+from sage_cluster.config.schema import Config, is_loopback
 from sage_cluster.config.setup_guard import SkippedCommand, find_unsafe_setup_commands, remove_skipped_commands
 from sage_cluster.config.shell.redaction import redact_secrets
 from sage_cluster.config.unexpanded import iter_unexpanded_variable_warnings
 from sage_cluster.config.unread_hosts import find_unknown_keys_with_hosts
 from sage_cluster.errors import ConfigError, NewerFormatError
-from sage_cluster.on_node.starting.keepalive import has_user_keepalive_interval
 from sage_cluster.on_node.starting.ray_arguments import get_gpu_count_error, get_worker_port_warning
 
 MAX_SHOWN_VALUE_LENGTH = 80
@@ -60,7 +59,7 @@ def validate_document(path: Path, document: Document) -> Config:
     """
     if foreign_format := detect_foreign_format(document.data):
         raise make_foreign_format_error(path, foreign_format)
-    if format_error := describe_unsupported_format(document.data):
+    if format_error := describe_unsupported_format(document.data, CONFIG_FORMAT_VERSION):
         raise NewerFormatError(format_error, where=str(path), fix=UPGRADE_ADVICE)
     data, migration_notes = migrate_config(document.data)
     try:
@@ -159,9 +158,11 @@ def iter_setting_warnings(config: Config) -> Iterator[str]:
         yield (
             f"head.dashboard_host is {head.dashboard_host}: Ray's dashboard has no login, so anyone who reaches "
             f"port {head.dashboard_port} there can run code as the cluster's user; set "
-            "cluster.auth_token_path, or set this to 127.0.0.1, "
+            "cluster.auth to true, or set this to 127.0.0.1, "
             f"and forward the port with 'ssh -L {head.dashboard_port}:127.0.0.1:{head.dashboard_port} {head.host}'"
         )
+    if not config.cluster.auth and config.cluster.auth_token_path:
+        yield "cluster.auth is false, but Ray requires the token of cluster.auth_token_path; remove one of the keys"
     ports = {"head_port": head.head_port, **({"dashboard_port": head.dashboard_port} if head.dashboard else {})}
     for key, port in ports.items():
         if port == head.ssh_port:
@@ -178,23 +179,6 @@ def iter_setting_warnings(config: Config) -> Iterator[str]:
         ):
             nodes_by_problem.setdefault(problem, []).append(name)
     yield from (f"{', '.join(names)}: {problem}" for problem, names in nodes_by_problem.items())
-
-
-def get_keepalive_advice(config: Config) -> str:
-    """Return a note that recommends setting cluster.keepalive.
-
-    Return "" if the cluster has no workers, or if a keepalive interval is already set.
-    """
-    if (
-        not config.workers
-        or config.cluster.keepalive
-        or has_user_keepalive_interval(config.head.ray_args, config.head.env)
-    ):
-        return ""
-    return (
-        "cluster.keepalive is not set, so a task waits five minutes after its worker has lost power; "
-        f"set it to {FAST_KEEPALIVE_SECONDS} and restart"
-    )
 
 
 def format_key_path(key: Sequence[object]) -> str:

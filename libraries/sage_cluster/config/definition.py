@@ -10,11 +10,9 @@ SSH credentials, timeouts, and local paths and commands are not shared.
 from __future__ import annotations
 
 import json
-import zlib
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from sage_cluster.config.exposure import TOKENS_DIRECTORY
 from sage_cluster.config.node_settings import NodeSettings, Section
 from sage_cluster.config.schema import Config, HeadConfig, RemoteConfig
 
@@ -29,6 +27,8 @@ SECTIONS_AFFECTING_WORKERS = ("worker", "remote", WORKER_GROUPS_SECTION)
 JOB_AND_SERVE_SECTIONS = (JOB_SECTION, APPLICATION_SECTION, SERVE_SECTION)
 AUTH_TOKEN_KEY: SettingKey = ("cluster", "auth_token_path")
 """The key that records whether the cluster requires a token. The path is not shared, because it differs by operator."""
+AUTH_KEY: SettingKey = ("cluster", "auth")
+"""The key that records that an operator has turned the token off, so that a colleague's default does not undo it."""
 IS_LOGIN_FROM_CLUSTER_KEY = "is_learned"
 """The flag for a worker whose SSH address and user were read from the cluster and are not in the local file."""
 
@@ -40,7 +40,7 @@ _SHARED_KEYS_BY_SECTION = {
     "worker": _SHARED_NODE_KEYS,
     "remote": set(RemoteConfig.model_fields),
     "recovery": {"keep_workers"},
-    "cluster": {"auth_fallback", "keepalive", "image", "python_version", "ray_version"},
+    "cluster": {"auth", "auth_fallback", "keepalive", "image", "python_version", "ray_version"},
 }
 _SHARED_WORKER_ENTRY_KEYS = {*_SHARED_NODE_KEYS, "host", "port", "user", "group"}
 
@@ -50,11 +50,16 @@ def extract_shared_settings(config: Config, serve_config: Any) -> dict[SettingKe
 
     The result is a flat mapping with keys such as ``("head", "num_cpus")``. Default values are omitted.
     """
-    shared_settings: dict[SettingKey, Any] = {AUTH_TOKEN_KEY: True} if config.cluster.auth_token_path else {}
+    shared_settings: dict[SettingKey, Any] = {}
     for name, keys in _SHARED_KEYS_BY_SECTION.items():
         shared_settings.update(
             _flatten_settings((name,), getattr(config, name).model_dump(include=keys, exclude_defaults=True))
         )
+    if "keepalive" in config.cluster.model_fields_set:  # earlier releases have another default
+        shared_settings["cluster", "keepalive"] = config.cluster.keepalive
+    if config.cluster.auth_token_path:
+        shared_settings.pop(AUTH_KEY, None)
+        shared_settings[AUTH_TOKEN_KEY] = True
     for name, group in config.worker_groups.items():
         shared_settings.update(
             _flatten_settings(
@@ -111,9 +116,7 @@ def apply_overrides(
     logins_in_local_file = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}
     for key, value in cluster_overrides.items():
         if key == AUTH_TOKEN_KEY:
-            _set_nested_value(
-                config_data, key, f"{TOKENS_DIRECTORY}/{zlib.crc32(config.head.host.encode()):08x}" if value else None
-            )
+            _set_nested_value(config_data, AUTH_KEY if value else AUTH_TOKEN_KEY, None)
         elif key[0] == WORKER_ENTRY_SECTION and value is None:
             worker_entries.pop(key[1], None)
         elif key[0] == WORKER_ENTRY_SECTION and key[1] != config.head.host:

@@ -1,8 +1,9 @@
-"""Chooses the path of a new authentication token, and warns about clusters that run without a token."""
+"""Chooses the path of the authentication token, and warns about clusters that run without a token."""
 
 from __future__ import annotations
 
-import secrets
+import hashlib
+import os
 import shlex
 from pathlib import Path
 
@@ -17,13 +18,14 @@ from sage_cluster.on_node.starting.ray_arguments import (
 TOKENS_DIRECTORY = "~/.sage/tokens"
 
 
-def generate_token_path() -> str:
-    """Generate a random path for a new cluster's token file.
+def get_default_token_path(config_path: Path) -> str:
+    """Return the file for the token of a configuration that names none.
 
-    The path starts with ``~/.sage``, which keeps the token out of the project's repository. ``~`` is left unexpanded,
-    so the path works for every user who shares the configuration file.
+    The home directory keeps the token out of the project's repository. Each configuration has its own file, because
+    the heads of different clusters can have the same name.
     """
-    return f"{TOKENS_DIRECTORY}/{secrets.token_hex(6)}"
+    name = hashlib.sha256(os.fsencode(os.path.realpath(config_path))).hexdigest()[:12]
+    return os.path.expanduser(f"{TOKENS_DIRECTORY}/{name}")  # noqa: PTH111 - as for the paths in the file
 
 
 def format_open_ports_warning(config: Config, config_path: Path) -> str:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol, TypeVar, cast
 
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError, SageError
 from sage_cluster.nodes.answers import (
@@ -29,12 +29,13 @@ from sage_cluster.nodes.answers import (
 from sage_cluster.nodes.clock import warn_on_clock_skew
 from sage_cluster.nodes.container import Action, build_container_command, make_container_error
 from sage_cluster.nodes.fingerprint import compute_settings_fingerprint
-from sage_cluster.nodes.program import ANSWER_PREFIX, NO_PYTHON_MESSAGE, build_command_line
+from sage_cluster.nodes.program import ANSWER_PREFIX, NO_PYTHON_MESSAGE, PROMPT, build_command_line
 from sage_cluster.nodes.prompted import InteractiveRemoteCall
 from sage_cluster.nodes.spec import RayNode, get_health_check_timeout
-from sage_cluster.on_node import private_input, protocol
+from sage_cluster.on_node import protocol
 from sage_cluster.on_node.cluster_record.record import CLUSTER_DEFINITION_KEY, exchange
 from sage_cluster.on_node.log_files.logs import read_job_output, read_log
+from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.ray_api import ray_view
 from sage_cluster.on_node.session.authentication import DRY_RUN_PLACEHOLDER, client_environ
 from sage_cluster.on_node.session.stop import kill_raylet, plan_stop, stop
@@ -51,10 +52,7 @@ SpecT = TypeVar("SpecT", bound=protocol.NodeSpec)
 ResponseT = TypeVar("ResponseT")
 log = logging.getLogger(__name__)
 MAX_RAYLETS_PER_QUERY = 250
-"""The maximum number of raylets in one query.
-
-Each raylet adds 200 to 300 bytes to a single shell argument, and Linux limits an argument to 128 KiB.
-"""
+"""The maximum number of raylets in one query, within whose time limit the head has to reach them all."""
 MIN_WATCH_IDLE_HEARTBEATS = 10
 WATCH_IDLE_TIMEOUT_SECONDS = 20.0
 """How long a node's monitoring process waits for input from the controller before it exits.
@@ -154,7 +152,7 @@ class RayNodes:
                 prepared_start, f"{json.dumps({**spec, 'env': {}})}\n{_read_or_create_auth_token(node)}\n"
             ):
                 return prepared_start.wait_for_response(_get_total_start_timeout(spec))
-            return self._call_with_env_on_stdin(
+            return self._call_with_env(
                 node, start, spec, _get_total_start_timeout(spec), _read_or_create_auth_token(node)
             )
 
@@ -164,9 +162,7 @@ class RayNodes:
         The process may wait for up to ``timeout`` seconds, and then has another ``timeout`` seconds to start Ray.
         """
         spec = self._build_start_spec(node, StartRequest(), timeout)
-        prepared_start = InteractiveRemoteCall(self._pool, node, held_start, spec, 2 * _get_total_start_timeout(spec))
-        prepared_start.send(f"{json.dumps(spec['env'])}\n")
-        return prepared_start
+        return InteractiveRemoteCall(self._pool, node, held_start, spec, 2 * _get_total_start_timeout(spec))
 
     @warn_on_clock_skew
     def plan_start(self, node: RayNode, request: StartRequest) -> protocol.StartPlan:
@@ -174,7 +170,7 @@ class RayNodes:
         timeout = node.spec["answer_timeout"]
         spec = self._build_start_spec(node, request, timeout)
         token = (read_token(Path(node.auth_token_path)) or DRY_RUN_PLACEHOLDER) if node.auth_token_path else ""
-        return self._call_with_env_on_stdin(node, plan_start, spec, 3 * timeout + get_health_check_timeout(spec), token)
+        return self._call_with_env(node, plan_start, spec, 3 * timeout + get_health_check_timeout(spec), token)
 
     def plan_stop(self, node: RayNode) -> protocol.StopPlan:
         return self._call(node, plan_stop, node.spec, node.spec["answer_timeout"])
@@ -194,7 +190,7 @@ class RayNodes:
             on_output = make_message_reader(on_stage, stage_message_prefix)
         total_timeout = _get_total_start_timeout(spec)
         with self._release_container_on_failure(node):
-            return self._call_with_env_on_stdin(
+            return self._call_with_env(
                 node, start_head, spec, total_timeout, _read_or_create_auth_token(node), on_output
             )
 
@@ -250,7 +246,8 @@ class RayNodes:
                 "silence": PERSISTENT_PROBE_IDLE_SECONDS,
             }
             argv = build_command_line(node.spec["pythons"], probe_repeatedly, persistent_probe_spec, "")
-            if line := self._pool.query_persistent_command(node.target, argv, PERSISTENT_PROBE_PREFIX):
+            request = encode_request({**persistent_probe_spec, "env": {}})
+            if line := self._pool.query_persistent_command(node.target, argv, PERSISTENT_PROBE_PREFIX, request):
                 answer = line.partition(PERSISTENT_PROBE_PREFIX)[2]
                 log.debug("%s: probe answered again: %s", node.name, make_excerpt(answer))
                 return parse_answer(probe, answer, node.name)
@@ -300,9 +297,10 @@ class RayNodes:
     def download_token_if_missing(self, head: RayNode) -> None:
         """Download the authentication token from a running head, unless the local token file already holds a token.
 
-        May raise ConfigError in addition to SSH errors.
+        The default file is brought up to date in any case, because a colleague may have started the cluster with
+        another token. May raise ConfigError in addition to SSH errors.
         """
-        if not head.auth_token_path or read_token(Path(head.auth_token_path)):
+        if not head.auth_token_path or (read_token(Path(head.auth_token_path)) and not head.follows_head_token):
             return
         try:
             remote_token_path = self.fetch_client_auth_environ(head).get("RAY_AUTH_TOKEN_PATH")
@@ -313,7 +311,8 @@ class RayNodes:
             # may print other lines first.
             result = self._pool.run(head.target, ["sh", "-c", 'echo && cat -- "$0"', remote_token_path])
             if not result.returncode:
-                read_or_create_token(Path(head.auth_token_path), result.stdout.rpartition("\n")[2])
+                token = result.stdout.rpartition("\n")[2]
+                read_or_create_token(Path(head.auth_token_path), token, replace=head.follows_head_token)
 
     def sync_shared_state(
         self,
@@ -342,11 +341,8 @@ class RayNodes:
     def call(
         self, node: RayNode, node_function: Callable[[SpecT], ResponseT], spec: SpecT, timeout: float
     ) -> ResponseT:
-        """Run a function of `sage_cluster.on_node` on the node with the argument ``spec``, and return its result.
-
-        The environment variables in ``spec["env"]`` may be secret, so they are sent on standard input.
-        """
-        return self._call_with_env_on_stdin(node, node_function, spec, timeout, "")
+        """Run a function of `sage_cluster.on_node` on the node with the argument ``spec``, and return its result."""
+        return self._call_with_env(node, node_function, spec, timeout, "")
 
     def kill_raylet(self, node: RayNode) -> int | None:
         """Simulate a crash by sending SIGKILL to the node's raylet. Return its pid, or None if none was running."""
@@ -437,8 +433,11 @@ class RayNodes:
         nonce = new_nonce()
         message_prefix = f"{ANSWER_PREFIX}{nonce}"
         spec: protocol.WatchSpec = {**node.spec, "message_frame": message_prefix, "silence": idle_timeout}
-        argv = build_command_line(node.spec["pythons"], watch, spec, "")
-        return WatchStream(self._pool.get_connection(node.target).start_stream(argv, ANSWER_PREFIX), nonce, node.name)
+        argv = build_command_line(node.spec["pythons"], watch, spec, "", PROMPT)
+        # The heartbeat of a node that has no container yet comes before the prompt, and stands in for it.
+        stream = self._pool.get_connection(node.target).start_stream(argv, ANSWER_PREFIX)
+        stream.send(encode_request({**spec, "env": {}}))
+        return WatchStream(stream, nonce, node.name)
 
     def _build_start_spec(self, node: RayNode, request: StartRequest, timeout: float) -> protocol.StartSpec:
         spec: protocol.StartSpec = {
@@ -470,30 +469,16 @@ class RayNodes:
             del spec["health_check"]
         return spec
 
-    def _call_with_env_on_stdin(
+    def _call_with_env(
         self,
         node: RayNode,
         node_function: Callable[[SpecT], ResponseT],
         spec: SpecT,
         timeout: float,
-        stdin: str,
+        token: str,
         on_output: Callable[[str], None] | None = None,
     ) -> ResponseT:
-        """Run a function on a node, keeping the environment variables in ``spec["env"]`` off the command line.
-
-        The variables are sent on standard input, followed by the text in ``stdin``.
-        """
-        if not spec["env"]:
-            return self._call(node, node_function, spec, timeout, stdin, on_output=on_output)
-        stdin_with_env = f"{json.dumps(spec['env'])}\n{stdin}\n"
-        try:
-            return self._call(
-                node, node_function, spec, timeout, stdin_with_env, {private_input.ENV_PROMPT_KEY: ""}, on_output
-            )
-        except RemoteStdinConsumedError:
-            with closing(InteractiveRemoteCall(self._pool, node, node_function, spec, timeout)) as call:
-                call.send(stdin_with_env)
-                return call.wait_for_response(timeout)
+        return self._call(node, node_function, spec, timeout, f"{token}\n", on_output, spec["env"])
 
     def _call(
         self,
@@ -502,11 +487,32 @@ class RayNodes:
         spec: SpecT,
         timeout: float,
         stdin: str = "",
-        extra_spec: Mapping[str, str] | None = None,
         on_output: Callable[[str], None] | None = None,
+        env: Mapping[str, str] | None = None,
     ) -> ResponseT:
-        nonce = new_nonce()
-        argv = build_command_line(node.spec["pythons"], node_function, {**spec, **(extra_spec or {})}, nonce)
+        """Run a function on a node. Its request has ``env`` in place of the node's, and is followed by ``stdin``.
+
+        A query gets no variables, because those of the configuration may differ from those of the running Ray.
+        """
+        spec = cast(SpecT, {**spec, "env": dict(env or {})})
+        try:
+            return self._run_program(node, node_function, spec, timeout, stdin, on_output)
+        except RemoteStdinConsumedError:
+            call = InteractiveRemoteCall(self._pool, node, node_function, spec, timeout, stdin, use_terminal=True)
+            with closing(call):
+                return call.wait_for_response(timeout, on_output)
+
+    def _run_program(
+        self,
+        node: RayNode,
+        node_function: Callable[[SpecT], ResponseT],
+        spec: SpecT,
+        timeout: float,
+        stdin: str,
+        on_output: Callable[[str], None] | None,
+    ) -> ResponseT:
+        nonce, stdin = new_nonce(), encode_request(spec) + stdin
+        argv = build_command_line(node.spec["pythons"], node_function, spec, nonce)
         log.debug("%s: %s", node.name, node_function.__name__)
         try:
             result = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)

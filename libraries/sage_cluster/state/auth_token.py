@@ -18,15 +18,15 @@ TOKEN_PATTERN = re.compile(r"[!-~]{16,4096}")
 GROUP_OR_WORLD_ACCESS_MASK = stat.S_IRWXG | stat.S_IRWXO
 
 
-def read_or_create_token(path: Path, known_token: str = "") -> str:
+def read_or_create_token(path: Path, known_token: str = "", *, replace: bool = False) -> str:
     """Return the token from the file, creating the file if it is missing or empty.
 
-    A new file gets ``known_token`` if that is valid, and a random token otherwise. Raises ConfigError, for example if
-    other users can read the file.
+    A new file gets ``known_token`` if that is valid, and a random token otherwise. With ``replace``, a valid
+    ``known_token`` also replaces the file's. Raises ConfigError, for example if other users can read the file.
     """
     with lock_for_writing(path, LOCK_TIMEOUT_SECONDS) as resolved_path:
         token = read_token(resolved_path)
-        if not token:
+        if not token or (replace and token != known_token and TOKEN_PATTERN.fullmatch(known_token)):
             token = known_token if TOKEN_PATTERN.fullmatch(known_token) else secrets.token_hex(TOKEN_ENTROPY_BYTES)
             write_text_atomically(resolved_path, token, private=True)
     return token

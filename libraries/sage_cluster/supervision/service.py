@@ -16,6 +16,8 @@ from typing import Any, TypeVar
 
 import yaml
 
+from sage_cli.formats import FORMAT_VERSION, FORMAT_VERSION_KEY
+from sage_cluster.config.schema import RAY_KEEPALIVE_SECONDS
 from sage_cluster.config.workers import to_path_safe_name
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, SUPERVISOR_CONFIG_DIGEST_KEY
@@ -219,7 +221,7 @@ class HeadService:
         config_data["ssh"] = {"user": user, **(config_data.get("ssh") or {}), **ssh_paths, "host_keys": "strict"}
         if config.cluster.auth_token_path:
             config_data["cluster"] = {
-                **config_data["cluster"],
+                **(config_data.get("cluster") or {}),
                 "auth_token_path": f"{directory}/{home.TOKEN_FILE_NAME}",
             }
         known_hosts_text = "".join(result.details["known_host"] for result in results if result.success)
@@ -277,6 +279,11 @@ class HeadService:
     def _build_config_data(self) -> dict[str, Any]:
         shared_config = self._context.config
         config_data = remove_local_paths(shared_config.load_as_dict())
+        # The service may run an earlier release, which has other defaults, and refuses a newer format.
+        if (keepalive := shared_config.load().cluster.keepalive) != RAY_KEEPALIVE_SECONDS:
+            config_data["cluster"] = {**(config_data.get("cluster") or {}), "keepalive": keepalive}
+        if config_data.get(FORMAT_VERSION_KEY):
+            config_data[FORMAT_VERSION_KEY] = min(config_data[FORMAT_VERSION_KEY], FORMAT_VERSION)
         if shared_config.load().work.has_apps_or_jobs:
             config_data["work"] = {
                 **load_declared_workloads(shared_config),

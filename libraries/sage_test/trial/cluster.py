@@ -87,7 +87,9 @@ def plan_cluster(
     )
     if keepalive_ms == FAST_KEEPALIVE_MS_TEXT and not described_groups:
         cluster.settings["cluster.keepalive"] = str(schema.FAST_KEEPALIVE_SECONDS)
-    elif keepalives[0]:
+    elif not keepalives[0]:  # the manifest decides, and our default would override its groups' variables
+        cluster.settings["cluster.keepalive"] = str(schema.RAY_KEEPALIVE_SECONDS)
+    else:
         cluster.settings |= {
             f"{role}.env.{KEEPALIVE_ENV_VAR}": escape_robot_cell(keepalive_ms) for role in ("head", "worker")
         }

@@ -6,7 +6,7 @@ import pytest
 
 from SageLibrary.context import Context
 
-CONFIG = "head: {host: head, dashboard: false}\n"
+CONFIG = "head: {host: head, dashboard: false}\ncluster: {auth: false}\n"
 
 
 @pytest.mark.parametrize(

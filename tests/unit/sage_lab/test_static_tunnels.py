@@ -147,7 +147,9 @@ def test_attaching_warns_while_the_configuration_opens_the_dashboard(
     config = ConfigManager(lab.config_path)
     Lab.attach(lab.name)
     assert "lab t-tunnel" not in caplog.text
+    assert config.load().cluster.auth_token_path, "a lab of existing machines has a token"
     config.set("head.dashboard_host", "0.0.0.0")
+    config.set("cluster.auth", False)
     Lab.attach(lab.name)
     assert "lab t-tunnel: Ray's dashboard is configured to listen on 0.0.0.0 without authentication" in caplog.text
     assert f"--config {lab.config_path} config set head.dashboard_host 127.0.0.1" in caplog.text
@@ -160,6 +162,7 @@ def test_attaching_warns_while_the_configuration_opens_the_dashboard(
         "head: {dashboard_host: '::1'}",
         "head: {dashboard_host: 0.0.0.0, dashboard: false}",
         "head: {dashboard_host: 0.0.0.0}\ncluster: {auth_token_path: token}",
+        "head: {dashboard_host: 0.0.0.0}",
         "head: text",
         "head: [",
     ],

@@ -87,7 +87,7 @@ def test_what_is_ignored_is_named_in_the_suite(trial):
 
 def test_rays_keepalive_applies_unless_the_manifest_or_an_option_sets_one(trial):
     name = "RAY_grpc_client_keepalive_time_ms"
-    assert not any("keepalive" in key for key in trial(group(replicas=1)).cluster.settings)
+    assert trial(group(replicas=1)).cluster.settings["cluster.keepalive"] == "300"
     worker = group({"env": [{"name": name, "value": "20000"}]}, replicas=1)
     assert trial(worker).cluster.settings[f"worker.env.{name}"] == '"20000"'
     assert trial(worker, env=[f"{name}=30000"]).cluster.settings[f"worker.env.{name}"] == '"30000"'

@@ -56,7 +56,8 @@ class RowSummary:
     def _keepalive_ms(self) -> str:
         config = self.context.cluster.config
         head_environ = config.get("head.env") or {}
-        if KEEPALIVE_ENV_VAR not in head_environ and (keepalive_seconds := config.get("cluster.keepalive")):
-            return str(1000 * int(keepalive_seconds))
+        configured_ms = str(1000 * int(config.get("cluster.keepalive") or 0) or RAY_DEFAULT_KEEPALIVE_MS)
+        if KEEPALIVE_ENV_VAR not in head_environ and configured_ms != RAY_DEFAULT_KEEPALIVE_MS:
+            return configured_ms
         environ = {**head_environ, **self.checker.job.sources.environment}
         return str(environ.get(KEEPALIVE_ENV_VAR, RAY_DEFAULT_KEEPALIVE_MS))

@@ -9,9 +9,8 @@ from typing import Any
 import yaml
 from pydantic import ValidationError
 
-from sage_cli.formats import FORMAT_VERSION_ENTRY
+from sage_cli.formats import CONFIG_FORMAT_VERSION, FORMAT_VERSION_KEY
 from sage_cluster.config.schema import (
-    FAST_KEEPALIVE_SECONDS,
     ClusterConfig,
     HeadConfig,
     RemoteConfig,
@@ -22,7 +21,7 @@ from sage_cluster.config.shell.redaction import redact_secrets
 
 ConfigData = dict[str, Any]
 
-INITIAL_CLUSTER_SECTION: ConfigData = {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": FAST_KEEPALIVE_SECONDS}
+INITIAL_CLUSTER_SECTION: ConfigData = {"log_max_size": "1 GB", "log_max_days": 30}
 USE_SSH_KEY_ADVICE = "log in with a key: `sage-cluster setup-ssh` puts it there"
 _NO_AUTOSCALING_REASON = "the machines exist already, and no others are made"
 _OMISSION_REASON_BY_KEY = {
@@ -111,7 +110,7 @@ class DraftConfig:
         header = "".join(f"# {''.join(filter(str.isprintable, line))}\n" for line in lines)
         sections = {name: section for name, section in self.sections.items() if section}
         content = {
-            **FORMAT_VERSION_ENTRY,
+            FORMAT_VERSION_KEY: CONFIG_FORMAT_VERSION,
             **sections,
             "cluster": INITIAL_CLUSTER_SECTION | self.sections["cluster"] | (cluster_settings or {}),
             "workers_ssh_hosts": self.workers,

@@ -69,13 +69,13 @@ def check_auth_environment(environment: RayEnvironment, environ: Mapping[str, st
 
     if token and (unsupported_reason := get_unsupported_option_reason(environment, AUTH_MODE_VARIABLE)):
         raise TokenError(
-            f"{AUTH_PATH_CONFIG_KEY} needs Ray's token authentication, which {unsupported_reason}; "
-            "install Ray 2.52 or newer"
+            f"the cluster needs Ray's token authentication, which {unsupported_reason}; install Ray 2.52 or newer, "
+            f"or let anyone who reaches Ray run code: set cluster.auth to false, and no {AUTH_PATH_CONFIG_KEY}"
         )
     if not token and environ.get(AUTH_MODE_VARIABLE, "").lower() == "token":
         raise TokenError(
             f"{AUTH_MODE_VARIABLE} is 'token' in this node's environment, but the configuration names no token, "
-            f"which all nodes have to share; set {AUTH_PATH_CONFIG_KEY}"
+            "which all nodes have to share; run 'sage-cluster restart --auth'"
         )
 
 

@@ -17,9 +17,6 @@ if TYPE_CHECKING:
 
 SYSTEM_CONFIG_OPTION = "--system-config"
 KEEPALIVE_INTERVAL_KEY = "grpc_client_keepalive_time_ms"
-KEEPALIVE_TIMEOUT_KEY = "grpc_client_keepalive_timeout_ms"
-KEEPALIVE_TIMEOUT_MS = 75_000
-"""Keepalive timeout. It exceeds Ray's five health checks of 13 s, so no caller gives up on an ALIVE node."""
 
 
 def build_keepalive_arguments(
@@ -29,12 +26,9 @@ def build_keepalive_arguments(
 
     Append the result to the head's ``ray_args``. The user's own keepalive settings take precedence.
     """
-    if not interval_seconds or has_user_keepalive_interval(ray_args, environ):
+    if not interval_seconds or _has_user_keepalive_interval(ray_args, environ):
         return []
-    keepalive_settings = {
-        KEEPALIVE_INTERVAL_KEY: round(interval_seconds * 1000),
-        **({} if f"RAY_{KEEPALIVE_TIMEOUT_KEY}" in environ else {KEEPALIVE_TIMEOUT_KEY: KEEPALIVE_TIMEOUT_MS}),
-    }
+    keepalive_settings = {KEEPALIVE_INTERVAL_KEY: round(interval_seconds * 1000)}
     try:
         user_system_config = json.loads(get_option_value(ray_args, SYSTEM_CONFIG_OPTION) or "{}")
         return [f"{SYSTEM_CONFIG_OPTION}={json.dumps({**keepalive_settings, **user_system_config})}"]
@@ -42,7 +36,7 @@ def build_keepalive_arguments(
         return []  # Ray reports the malformed option
 
 
-def has_user_keepalive_interval(ray_args: Sequence[str], environ: Mapping[str, str]) -> bool:
+def _has_user_keepalive_interval(ray_args: Sequence[str], environ: Mapping[str, str]) -> bool:
     return f"RAY_{KEEPALIVE_INTERVAL_KEY}" in environ or KEEPALIVE_INTERVAL_KEY in (
         get_option_value(ray_args, SYSTEM_CONFIG_OPTION) or ""
     )

@@ -22,10 +22,7 @@ _DASHBOARD_RISK_TEXT = "anyone who reaches it can run code as the cluster's user
 
 
 def collect_config_warnings(config_path: Path) -> list[str]:
-    """Return a warning if the configuration exposes Ray's dashboard to the network without authentication.
-
-    Version 0.2 of sage-lab generated such configurations.
-    """
+    """Return a warning if the configuration exposes Ray's dashboard to the network without authentication."""
     try:
         _, config = read_yaml(config_path)
     except (OSError, YamlFileError):
@@ -34,7 +31,8 @@ def collect_config_warnings(config_path: Path) -> list[str]:
         section if isinstance(section := config.get(key), dict) else {} for key in ("head", "cluster")
     )
     dashboard_host = str(head_section.get("dashboard_host") or LOOPBACK_ADDRESS)
-    if _is_loopback(dashboard_host) or head_section.get("dashboard") is False or cluster_section.get("auth_token_path"):
+    has_token = cluster_section.get("auth") is not False or cluster_section.get("auth_token_path")
+    if _is_loopback(dashboard_host) or head_section.get("dashboard") is False or has_token:
         return []
     command = _format_sage_cluster_command(config_path)
     return [

@@ -1,13 +1,17 @@
-"""New configurations require a token, others are warned of, and the token stays out of sight."""
+"""Configurations require a token unless they turn it off, and the token stays out of sight."""
 
 from __future__ import annotations
 
+import re
+
 import pytest
+import yaml
 from click.testing import CliRunner
 
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.cli import main
 from sage_cluster.cli.access import OneTimeLogin
+from sage_cluster.config.reference import flatten_config
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.on_node.session import authentication
 from sage_cluster.on_node.starting import versions
@@ -33,9 +37,38 @@ def test_a_new_configuration_has_a_token_of_its_own_unless_told_otherwise(tmp_pa
     assert tokens == {None} if flags else len(tokens) == 2
 
 
+def test_a_new_file_differs_from_a_hand_written_one_only_in_the_log_limits(tmp_path):
+    manager = ConfigManager(tmp_path / "config.yaml")
+    text = manager.create_default_config().read_text()
+    written = {key: value for key, value in yaml.safe_load(text).items() if value}
+    assert written == {"format_version": 4, "cluster": {"log_max_size": "1 GB", "log_max_days": 30}}
+    defaults = flatten_config(manager.load())
+    assert (bool(defaults["cluster.auth_token_path"]), defaults["cluster.auth_fallback"]) == (True, False)
+
+    manager.path.write_text(re.sub(r"(?m)^  # (\w+: )", r"  \1", text))
+    uncommented = flatten_config(manager.load())
+    changed = [key for key, value in defaults.items() if value and uncommented[key] != value]
+    assert sorted(changed) == ["cluster.auth_token_path", "ssh.user"], "the other comments show the real defaults"
+
+
+@pytest.mark.parametrize(
+    ("cluster", "has_token"),
+    [
+        ("{}", True),
+        ("{auth_token_path: }", True),
+        ("{auth_token_path: ''}", True),
+        ("{auth: false}", False),
+        ("{auth: false, auth_token_path: /t}", True),
+    ],
+)
+def test_only_an_explicit_setting_turns_the_token_off(tmp_path, cluster, has_token):
+    (path := tmp_path / "config.yaml").write_text(f"head: {{host: head}}\ncluster: {cluster}\n")
+    assert bool(ConfigManager(path).load().cluster.auth_token_path) is has_token
+
+
 def test_the_warning_names_the_configured_ports_and_the_command(tmp_path):
     path = tmp_path / "my cluster.yaml"
-    path.write_text("head: {head_port: 7000, ray_client_server_port: 7001, dashboard: false}\n")
+    path.write_text("head: {head_port: 7000, ray_client_server_port: 7001, dashboard: false}\ncluster: {auth: false}\n")
     output = run(path, "config", "check").output
     assert "7000 (GCS), 7001 (Ray Client) on the head" in output
     assert f"sage-cluster --config '{path}' restart --auth" in output
@@ -46,7 +79,9 @@ def test_the_command_changes_the_file_only_if_the_head_can_start(tmp_path, monke
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setattr("sage_cluster.nodes.agent.RayNodes.download_token_if_missing", lambda *_: None)
     play_nodes(monkeypatch).will_not_start |= set() if can_start else {"head"}
-    (path := tmp_path / "config.yaml").write_text("head: {host: head}\nrecovery: {enabled: false}\n")
+    (path := tmp_path / "config.yaml").write_text(
+        "head: {host: head}\nrecovery: {enabled: false}\ncluster: {auth: false}"
+    )
     assert ClusterManager(ConfigManager(path)).restart_cluster(auth=True).success is can_start
     assert bool(ConfigManager(path).load().cluster.auth_token_path) is can_start
     assert run(path, "restart", "--auth", "--rolling").exit_code == 2

@@ -337,6 +337,7 @@ def test_ssh_tries_the_configured_key_alone(config: Path, monkeypatch: pytest.Mo
 def test_ssh_tells_rays_programs_that_the_cluster_has_no_token(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     run: list[list[str]] = []
     monkeypatch.setattr("os.execvp", lambda _, argv: run.append(argv))
+    call("--config", config, "config", "set", "cluster.auth", "false")
     call("--config", config, "ssh", "a", "echo $RAY_AUTH_MODE")
     assert subprocess.check_output(["sh", "-c", run[0][-1]], env={}, text=True) == "disabled\n"
 

@@ -58,8 +58,8 @@ def imported(tmp_path: Path, text: str, pool: str = "") -> tuple[dict[str, objec
 def test_a_file_of_ray_up(tmp_path: Path) -> None:
     config, comments = imported(tmp_path, RAY)
     assert config == {
-        "cluster": {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": 10},
-        "format_version": 3,
+        "cluster": {"log_max_size": "1 GB", "log_max_days": 30},
+        "format_version": 4,
         "head": {
             "host": "10.0.0.1",
             "conda_env": "sage",
@@ -84,8 +84,8 @@ def test_a_pool_of_skypilot(tmp_path: Path) -> None:
         imported(tmp_path, POOLS)
     config, comments = imported(tmp_path, POOLS, "two")
     assert config == {
-        "cluster": {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": 10},
-        "format_version": 3,
+        "cluster": {"log_max_size": "1 GB", "log_max_days": 30},
+        "format_version": 4,
         "head": {"host": "h0"},
         "ssh": {"user": "u", "key_path": "~/.ssh/x"},
         "workers_ssh_hosts": [{"host": "192.168.1.1", "user": "v"}],
@@ -125,7 +125,8 @@ def test_the_template_of_sage_is_read_as_it_is(tmp_path: Path) -> None:
     (tmp_path / "cluster.yaml").write_text(SAGE)
     output = call("--config", tmp_path / "cluster.yaml", "config", "check").output
     assert f"{tmp_path}/cluster.yaml: good, 2 workers" in output
-    assert output.count("warning") == output.count("warning: Ray requires no token") == 1
+    assert "warning" not in output
+    assert ConfigManager(tmp_path / "cluster.yaml").load().cluster.auth_token_path
     rows = {line.split()[0]: line for line in output.splitlines()}
     assert "conda_env sage" in rows["node-2"]
     assert "num_cpus 8, num_gpus 0" in rows["node-3"]

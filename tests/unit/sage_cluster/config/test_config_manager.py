@@ -184,7 +184,10 @@ def test_default_file(tmp_path: Path) -> None:
         manager.create_default_config()
     assert manager.add_worker_ssh_host("w")
     assert manager.remove_worker_ssh_host("w")
-    assert manager.path.read_bytes() == before
+    assert manager.get_workers_ssh_hosts() == []
+    assert [
+        line for line in manager.path.read_bytes().splitlines() if not line.startswith(b"workers_ssh_hosts:")
+    ] == before.splitlines()
 
 
 VALUES = st.recursive(

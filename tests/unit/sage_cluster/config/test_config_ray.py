@@ -107,7 +107,8 @@ def test_the_dashboard_is_reached_from_the_head_alone_unless_said_otherwise(tmp_
     for host in ("127.0.0.1", "localhost", "'::1'"):
         assert "head.dashboard_host is" not in check(tmp_path, f"head: {{dashboard_host: {host}}}\n")
     for host in ("0.0.0.0", "10.0.0.1", "'::'", "head-1"):
-        output = check(tmp_path, f"head: {{dashboard_host: {host}}}\n")
+        assert "warning" not in check(tmp_path, f"head: {{dashboard_host: {host}}}\n")
+        output = check(tmp_path, f"head: {{dashboard_host: {host}}}\ncluster: {{auth: false}}\n")
         assert GOOD in output
         assert f"warning: head.dashboard_host is {host.strip(chr(39))}: " in output
         assert "can run code as the cluster's user" in output

@@ -122,8 +122,8 @@ def test_a_malformed_inventory_is_refused(tmp_path: Path, text: str, expected: s
 def test_the_later_format_of_sage(tmp_path: Path) -> None:
     config, written = imported(tmp_path, SAGE)
     assert config == {
-        "cluster": {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": 10},
-        "format_version": 3,
+        "cluster": {"log_max_size": "1 GB", "log_max_days": 30},
+        "format_version": 4,
         "head": {"host": "x", "bind_host": "a", "head_port": 7000, "conda_env": "ml"},
         "worker": {"temp_dir": "/tmp/w"},
         "ssh": {"user": "ops", "connect_timeout": 5},

@@ -104,7 +104,7 @@ def test_without_a_token_ray_requires_none(tmp_path: Path, temp_dir: Path, monke
     [
         ("False", TOKEN, "", "which Ray 2.60.0 has not; install Ray 2.52 or newer"),
         ("True", "", "", "a login script here reads standard input"),
-        ("True", None, "token", "set cluster.auth_token_path"),
+        ("True", None, "token", "restart --auth"),
     ],
 )
 def test_what_cannot_be_is_refused_before_anything_is_done(
@@ -177,7 +177,7 @@ def test_a_driver_on_the_head_finds_the_token_after_temp_dir_was_emptied(tmp_pat
 
 
 def test_programs_of_a_cluster_without_a_token_know_it(tmp_path: Path) -> None:
-    (tmp_path / "config.yaml").write_text("head: {host: head}\n")
+    (tmp_path / "config.yaml").write_text("head: {host: head}\ncluster: {auth: false}\n")
     assert HeadManager(ConfigManager(tmp_path / "config.yaml")).client_environ() == {"RAY_AUTH_MODE": "disabled"}
 
 

@@ -1,16 +1,16 @@
-"""New files get a fast keepalive; existing files and the user's own Ray settings keep theirs."""
+"""Every file gets the keepalive; the user's own Ray settings take precedence."""
 
 import json
 
 import pytest
 
-from sage_cluster import ConfigManager
-from sage_cluster.config.check import get_keepalive_advice
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
-from sage_cluster.on_node.starting.keepalive import KEEPALIVE_INTERVAL_KEY, KEEPALIVE_TIMEOUT_KEY, SYSTEM_CONFIG_OPTION
+from sage_cluster.on_node.starting.keepalive import KEEPALIVE_INTERVAL_KEY, SYSTEM_CONFIG_OPTION
 from sage_cluster.on_node.starting.start import build_ray_start_argv
+
+KEEPALIVE_TIMEOUT_KEY = "grpc_client_keepalive_timeout_ms"
 
 
 def system_config(node):
@@ -18,19 +18,14 @@ def system_config(node):
     return json.loads(last.partition("=")[2]) if last.startswith(SYSTEM_CONFIG_OPTION) else {}
 
 
-def test_a_new_file_sets_it_on_the_head_only(tmp_path):
-    manager = ConfigManager(tmp_path / "config.yaml")
-    manager.create_default_config()
-    manager.set("workers_ssh_hosts", "worker")
-    assert system_config(get_head_node(manager.load()))[KEEPALIVE_INTERVAL_KEY] == 10_000
-    assert not system_config(get_worker_nodes(manager.load())[0])
-    assert not get_keepalive_advice(manager.load())
-
-
-def test_an_existing_file_only_gets_a_note():
-    config = Config.model_validate({"workers_ssh_hosts": "worker"})
-    assert not system_config(get_head_node(config))
-    assert "cluster.keepalive" in get_keepalive_advice(config)
+@pytest.mark.parametrize(
+    ("cluster", "expected"),
+    [({}, {KEEPALIVE_INTERVAL_KEY: 90_000}), ({"keepalive": None}, {}), ({"keepalive": 300}, {})],
+)
+def test_the_head_gets_it_unless_the_file_asks_for_rays_own(cluster, expected):
+    config = Config.model_validate({"workers_ssh_hosts": "worker", "cluster": cluster})
+    assert system_config(get_head_node(config)) == expected
+    assert not system_config(get_worker_nodes(config)[0])
 
 
 @pytest.mark.parametrize(
