@@ -333,8 +333,11 @@ class _Node:
     def await_raylet_end(self, spec):
         return {"ended": spec["name"] not in self._rays}
 
-    def client_environ(self, _):
-        return {"variables": {}}
+    def client_environ(self, spec):
+        if not (ray := self._rays.get(spec["name"])):
+            raise CannotError("the head was stopped")
+        # The path is empty, because there is no file to fetch.
+        return {"variables": {"RAY_AUTH_TOKEN_PATH": ""} if ray["token_authentication"] else {}}
 
     def apply_work(self, spec):
         if "refused" in spec["env"]["work"]:

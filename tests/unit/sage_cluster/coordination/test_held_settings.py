@@ -21,9 +21,14 @@ OPEN, CLOSED = {("head", False, None), ("a", False, None)}, {("head", True, 90),
 
 
 @pytest.fixture
-def started(monkeypatch):
+def played(monkeypatch):
+    return play_nodes(monkeypatch)
+
+
+@pytest.fixture
+def started(monkeypatch, played):
     """The starts since the last call, as (node, whether it got a token, its keepalive)."""
-    play_nodes(monkeypatch).busy.add("a")  # a played worker that has drained stays dead
+    played.busy.add("a")  # a played worker that has drained stays dead
     starts = set()
     for name in ("start", "start_head"):
 
@@ -108,10 +113,12 @@ def test_a_restart_that_could_not_have_a_token_stops_nothing_and_keeps_the_hold(
     assert started() == OPEN
 
 
-def test_a_ray_that_was_started_by_hand_is_joined_as_it_is(started, operator, witnesses):
+@pytest.mark.parametrize(("running", "expected"), [({"head"}, OPEN), (set(), CLOSED)], ids=["runs", "crashed"])
+def test_a_ray_that_was_started_by_hand_is_joined_as_it_is(started, played, operator, witnesses, running, expected):
+    played.running |= running
     witnesses.head_auth_environ = {"RAY_AUTH_MODE": "disabled"}
     succeed(operator("ann").start_cluster())
-    assert started() == OPEN
+    assert started() == expected
 
 
 @pytest.mark.parametrize("had_token", [True, False])
