@@ -37,7 +37,7 @@ class RowsNotRunListener:
 def _is_row(data: running.Keyword, outcome: result.Keyword) -> bool:
     """Return whether a step is a row of a table. A row in a branch that was not taken is none."""
     parent = data.parent
-    while parent is not None and not isinstance(parent, running.TestCase | running.Keyword):
+    while parent is not None and not isinstance(parent, running.TestCase | running.Keyword | running.UserKeyword):
         if isinstance(parent, running.IfBranch) and outcome.not_run:
             return False
         parent = getattr(parent, "parent", None)

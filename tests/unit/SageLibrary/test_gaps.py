@@ -145,3 +145,12 @@ def test_every_row_that_was_not_run_is_recorded(tests):
 
 def test_a_declared_check_is_listed_as_not_checked(tests):
     assert ["parallel starts" in reason for reason in read_not_checked(tests["Declared Check"])] == [True]
+
+
+def test_a_step_that_a_template_leaves_out_is_no_row(tmp_path):
+    lines = ["*** Settings ***", "Library    SageLibrary", "*** Test Cases ***", "Table", "    [Template]    Leave"]
+    lines += ["    1", "    2", "*** Keywords ***", "Leave", "    [Arguments]    ${row}", "    RETURN", "    Fail"]
+    (tmp_path / "table.robot").write_text("\n".join(lines), encoding="utf-8")
+    run_module("robot", ".", cwd=tmp_path)
+    (test,) = read_robot_output(tmp_path / "output.xml").suite.all_tests
+    assert (test.status, list(read_rows_not_run(test))) == ("PASS", [])
