@@ -1,9 +1,13 @@
 """A stalled node is reported at once, and is fenced only when Ray would have given it up."""
 
+import subprocess
+
 import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import RecoveryConfig
+from sage_cluster.on_node.session.sessions import TEMP_DIR_VARIABLE
+from sage_cluster.on_node.watching.conditions import has_tasks_or_actors
 from sage_cluster.supervision.hang_limits import HangLimits
 from sage_cluster.supervision.health import NodeRecord, RepairAction, assess_health
 from tests.unit.sage_cluster.supervision.test_uptime_events import RUNS, Node
@@ -103,3 +107,12 @@ def test_a_node_that_ray_has_given_up_is_not_waited_for(symptoms, ray_states, se
 def test_the_limits_follow_the_settings_of_ray(tmp_path, text, limits):
     (tmp_path / "config.yaml").write_text(f"workers_ssh_hosts: a\n{text}\n")
     assert HangLimits.for_config(ConfigManager(tmp_path / "config.yaml").load()) == HangLimits(*limits)
+
+
+@pytest.mark.parametrize(("title", "is_busy"), [("ray::Counter", True), ("ray::IDLE", False), ("raylet", False)])
+def test_a_node_is_idle_unless_it_has_a_task_or_an_actor(tmp_path, title, is_busy):
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    environ = {TEMP_DIR_VARIABLE: str(tmp_path)}
+    with subprocess.Popen([title, "-c", "echo; read x"], executable="/bin/sh", env=environ, **pipes) as process:
+        process.stdout.readline()
+        assert has_tasks_or_actors(str(tmp_path)) is is_busy
