@@ -11,6 +11,7 @@ Test Setup        The Cluster Is Running
 Test Timeout      5 minutes
 
 Test Tags         command-line    service    may-skip:new-worker
+...               needs:dedicated-machine    may-skip:dedicated-machine
 
 
 *** Test Cases ***

@@ -11,6 +11,7 @@ Test Teardown     Clean Up And Delete All Deployed Releases
 Test Timeout      5 minutes
 
 Test Tags         deployment    orchestration    may-skip:unplug    may-skip:new-worker
+...               needs:dedicated-machine    may-skip:dedicated-machine
 
 
 *** Variables ***

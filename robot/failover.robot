@@ -10,6 +10,7 @@ Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
 
 Test Tags         failover    orchestration    destructive    may-skip:power    may-skip:unplug
+...               may-skip:dedicated-machine
 
 
 *** Variables ***

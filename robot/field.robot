@@ -12,6 +12,7 @@ Test Setup        The Cluster Is Stopped
 Test Timeout      4 minutes
 
 Test Tags         field    service    destructive    may-skip:dashboard
+...               needs:dedicated-machine    may-skip:dedicated-machine
 
 
 *** Test Cases ***

@@ -12,6 +12,7 @@ Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
 
 Test Tags         team    orchestration    destructive    may-skip:power    may-skip:unplug    may-skip:new-worker
+...               needs:dedicated-machine    may-skip:dedicated-machine
 
 
 *** Test Cases ***

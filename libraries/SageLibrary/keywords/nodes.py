@@ -15,6 +15,7 @@ from sage_lab.faults import cluster_processes
 from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
 from SageLibrary.gaps import MANAGERS_GAP, GapError
 from SageLibrary.keywords.component import Component
+from SageLibrary.ray_processes import list_own_processes
 from SageLibrary.steps.drivers import NO_AUTH_ENVIRON
 from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.tags import CHECK_TAG
@@ -43,6 +44,7 @@ class NodeKeywords(Component):
 
         | ${load}= | Run On Node | worker-1 | cat /proc/loadavg | user=sage |
         """
+        self.skip_if_test_would_harm_neighbours()
         return self.shell_on(node, command, user, timeout.total_seconds())
 
     @keyword(tags=[CHECK_TAG])
@@ -95,7 +97,8 @@ class NodeKeywords(Component):
                 "listening ports": [
                     line.split()[3]
                     for line in self.shell_on(node, "ss -Hltne").splitlines()
-                    if socket_owner_field in line.split()
+                    # On a shared machine the user's other programs may listen, and the lab's have ended.
+                    if socket_owner_field in line.split() and self.context.lab.node(node).own_ray_directories is None
                 ],
             }
             for kind, items in leftovers.items():
@@ -128,7 +131,7 @@ class NodeKeywords(Component):
         )
         head = config.get("head.host")
         for node in [head, *(worker for worker, _ in config.get_workers_ssh_hosts())]:
-            raylet_command = self.shell_on(node, "ps -C raylet -o args= -ww")
+            raylet_command = "\n".join(list_own_processes(self.context.lab.node(node), "raylet").values())
             if node == head and self._can_check_setting("head.ray_args"):
                 metrics_args = [
                     argument for argument in config.get("head.ray_args") if argument.startswith("--metrics")
@@ -231,7 +234,7 @@ class NodeKeywords(Component):
         """
 
         def list_raylet_pids() -> list[str]:
-            return self.context.lab.run(node, ["ps", "-C", "raylet", "-o", "pid="]).stdout.split()
+            return list(list_own_processes(self.context.lab.node(node), "raylet"))
 
         assert_value_stays(f"the raylets on {node}", list_raylet_pids, [], lasting)
 
