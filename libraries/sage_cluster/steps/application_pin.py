@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import reduce
 
@@ -79,13 +79,16 @@ class ApplicationPinner:
             with self._warning_on_failure(release):
                 self.save(self.supply(release))
 
-    def follow_restart(self, names: Collection[str]) -> None:
-        """Move the applications to the release for a restart of these workers, without waiting for their replicas."""
+    def follow_restart(self, names: Collection[str], *, check: bool) -> None:
+        """Move the applications to the release for a restart of these workers, without waiting for their replicas.
+
+        With ``check``, a failure raises NodeError or SshError, because the restart would then mix releases.
+        """
         if self._context.coordinator.is_repairing or not any(map(self.releases.record.needs_restart, names)):
             return
         if not (release := self.find_release_to_pin(names)):
             return
-        with self._warning_on_failure(release):
+        with nullcontext() if check else self._warning_on_failure(release):
             pin = self.supply(release) if ApplicationWatch(self._context).query()["declared"] else Pin()
             if pin:
                 self.apply(pin)

@@ -6,6 +6,7 @@ import pytest
 
 from sage_cluster import ClusterManager
 from sage_cluster.context import ClusterContext
+from sage_cluster.errors import NodeError
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.steps.roll_guard import RollGuard
 from sage_cluster.supervision.repair import Repairer
@@ -307,3 +308,16 @@ def test_nothing_stops_while_serve_does_not_answer(shop):
     result = roll(shop, check=False)
     assert result.success
     assert "neither waited for" in result.warnings[0]
+
+
+@pytest.mark.parametrize("check", [True, False])
+def test_a_restart_that_cannot_pin_the_release_stops_no_worker_unless_unchecked(shop, monkeypatch, check):
+    def fail(*_):
+        raise NodeError("the disk is full", where="worker-1")
+
+    assert shop.deploy("new").success
+    before = get_node_ids(shop)
+    monkeypatch.setattr("sage_cluster.steps.application_pin.ApplicationPinner.supply", fail)
+    result = shop.alice.workers.restart_workers(check=check)
+    assert (result.success, "the disk is full" in result.message) == (not check, check)
+    assert (get_node_ids(shop) == before) == check
