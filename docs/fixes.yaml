@@ -100,6 +100,8 @@ fix:
   # A cluster for a team
   "--force ends the work that --drain would wait for: leave out one of them.": Use `--drain` for maintenance, and `--force` for a worker that hangs.
   "… cannot be made: …; make room there, then try again": Free space or inodes in the node's `sage_home`.
+  "… cannot be changed: …; delete it by hand": Log in to the removed worker, and delete `~/.sage`.
+  "… cannot be written: …; free some space there": Free space or inodes in the node's home directory.
   "--auth restarts the head and changes the file: leave out --rolling and --dry-run.": Run `sage-cluster restart --auth` alone.
   "recovery.enabled is false, so nothing would be repaired": Run `sage-cluster config set recovery.enabled true`.
   "the supervisor on the head cannot repair …": Run `sage-cluster start` when that node answers; it authorises the supervisor's key there.

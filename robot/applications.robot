@@ -20,7 +20,7 @@ Test Tags    applications
 ...          may-skip:shared-directory
 ...          may-skip:shared-directory-full
 ...          may-skip:shared-directory-gone
-...          may-skip:dedicated-machine
+...          may-skip:dedicated
 
 
 *** Test Cases ***

@@ -10,8 +10,7 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Cluster Is Running
 Test Timeout      5 minutes
 
-Test Tags         command-line    service    may-skip:new-worker
-...               needs:dedicated-machine    may-skip:dedicated-machine
+Test Tags         command-line    service    may-skip:new-worker    needs:dedicated    may-skip:dedicated
 
 
 *** Test Cases ***

@@ -9,8 +9,7 @@ Suite Setup       Bring The Lab Up
 Suite Teardown    Tear Down The Lab
 Test Timeout      6 minutes
 
-Test Tags         defaults    service
-...               needs:dedicated-machine    may-skip:dedicated-machine
+Test Tags         defaults    service    needs:dedicated    may-skip:dedicated
 
 
 *** Variables ***

@@ -10,8 +10,12 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Clean Up And Delete All Deployed Releases
 Test Timeout      5 minutes
 
-Test Tags         deployment    orchestration    may-skip:unplug    may-skip:new-worker
-...               needs:dedicated-machine    may-skip:dedicated-machine
+Test Tags    deployment
+...          orchestration
+...          may-skip:unplug
+...          may-skip:new-worker
+...          needs:dedicated
+...          may-skip:dedicated
 
 
 *** Variables ***

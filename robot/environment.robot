@@ -17,8 +17,8 @@ Test Tags    upgrade
 ...          may-skip:unplug
 ...          may-skip:cluster-link
 ...          may-skip:new-worker
-...          needs:dedicated-machine
-...          may-skip:dedicated-machine
+...          needs:dedicated
+...          may-skip:dedicated
 
 
 *** Variables ***

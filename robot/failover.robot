@@ -9,8 +9,7 @@ Test Setup        Start A Cluster That Writes Events To A File
 Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
 
-Test Tags         failover    orchestration    destructive    may-skip:power    may-skip:unplug
-...               may-skip:dedicated-machine
+Test Tags         failover    orchestration    destructive    may-skip:power    may-skip:unplug    may-skip:dedicated
 
 
 *** Variables ***

@@ -10,7 +10,7 @@ Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster    lean=True    shared=True
 Suite Teardown    Show The Timeline And Tear Down The Lab
-Test Teardown     Heal Every Fault
+Test Teardown     Clean Up After The Test
 Test Timeout      5 minutes
 
 Test Tags    failure
@@ -22,7 +22,7 @@ Test Tags    failure
 ...          may-skip:cluster-link
 ...          may-skip:ssh-server
 ...          may-skip:supervisor
-...          may-skip:dedicated-machine
+...          may-skip:dedicated
 
 
 *** Test Cases ***
@@ -47,7 +47,6 @@ Processes
     raylet killed    one worker    0 s    noticed=1 s    repaired=45 s
     raylet stopped    worker-1    5 s    noticed=3 s    repaired=45 s
     gcs stopped    the head    5 s    noticed=3 s    repaired=90 s
-    [Teardown]    Clean Up After The Test
 
 Briefly Suspended Processes Are Reported And Not Killed
     [Documentation]    Ray waits for about a minute, and by default so does the supervisor.
@@ -71,7 +70,6 @@ Node Is Repaired After Its Temp Dir Is Emptied
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED
     temp dir emptied    one worker    0 s    noticed=4 s    repaired=60 s
     temp dir emptied    the head    0 s    noticed=4 s    repaired=90 s
-    [Teardown]    Clean Up After The Test
 
 Nodes Are Repaired After A Power Cut Or Reboot
     [Documentation]    The nodes lose all their processes. Ray is started again when they are back.
@@ -145,7 +143,6 @@ Repair Succeeds Despite Slow SSH Logins
     And Supervisor Should See All Nodes Running    within=30 s
     And Raylet Should Have Restarted    worker-1    ${before}
     And Repaired Node Should Run A Task    worker-1
-    [Teardown]    Clean Up After The Test
 
 Stopped SSH Server Is Reported
     [Documentation]    Reported, not repaired: Ray on the node is healthy.

@@ -11,8 +11,7 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Cluster Is Stopped
 Test Timeout      4 minutes
 
-Test Tags         field    service    destructive    may-skip:dashboard
-...               needs:dedicated-machine    may-skip:dedicated-machine
+Test Tags         field    service    destructive    may-skip:dashboard    needs:dedicated    may-skip:dedicated
 
 
 *** Test Cases ***

@@ -107,9 +107,8 @@ Cluster Recovers If The Head Dies During A Worker Repair
     Then Supervisor Should See All Nodes Running
 
 Workers Can Be Configured To Survive A Head Crash
-    [Documentation]    Ray keeps its tables on the head's disk (alpha in Ray), and the workers wait for the new head. If
-    ...    that one cannot read the tables, it starts without them.
-    [Tags]    needs:dedicated-machine    may-skip:dedicated-machine
+    [Documentation]    The workers wait for the new head. If that cannot read its stored tables, it starts without them.
+    [Tags]    needs:dedicated    may-skip:dedicated
     Given Configure    recovery.keep_workers    true
     When Restart The Cluster
     Then The Operation Should Succeed

@@ -10,8 +10,12 @@ Test Setup        Start The Cluster With Version    good
 Test Teardown     Stop The Cluster And Delete Its Releases
 Test Timeout      6 minutes
 
-Test Tags         deployment    orchestration    destructive    may-skip:new-worker
-...               needs:dedicated-machine    may-skip:dedicated-machine
+Test Tags    deployment
+...          orchestration
+...          destructive
+...          may-skip:new-worker
+...          needs:dedicated
+...          may-skip:dedicated
 
 
 *** Test Cases ***

@@ -17,7 +17,7 @@ Test Tags    scaling
 ...          may-skip:unplug
 ...          may-skip:ssh-server
 ...          may-skip:new-worker
-...          may-skip:dedicated-machine
+...          may-skip:dedicated
 
 
 *** Variables ***

@@ -11,8 +11,14 @@ Test Setup        Ensure The Shared Cluster Is Running
 Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
 
-Test Tags         team    orchestration    destructive    may-skip:power    may-skip:unplug    may-skip:new-worker
-...               needs:dedicated-machine    may-skip:dedicated-machine
+Test Tags    team
+...          orchestration
+...          destructive
+...          may-skip:power
+...          may-skip:unplug
+...          may-skip:new-worker
+...          needs:dedicated
+...          may-skip:dedicated
 
 
 *** Test Cases ***

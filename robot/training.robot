@@ -15,8 +15,8 @@ Test Tags    training
 ...          may-skip:power
 ...          may-skip:cluster-link
 ...          may-skip:shared-directory
-...          needs:dedicated-machine
-...          may-skip:dedicated-machine
+...          needs:dedicated
+...          may-skip:dedicated
 
 
 *** Test Cases ***

@@ -14,8 +14,13 @@ Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Faults And Stop The Workload
 Test Timeout      5 minutes
 
-Test Tags         work    orchestration    destructive    may-skip:power    may-skip:freeze    may-skip:cluster-link
-...               may-skip:dedicated-machine
+Test Tags    work
+...          orchestration
+...          destructive
+...          may-skip:power
+...          may-skip:freeze
+...          may-skip:cluster-link
+...          may-skip:dedicated
 
 
 *** Variables ***

@@ -12,7 +12,7 @@ from sage_results.recording.verdict import InconclusiveError
 
 MAY_SKIP_TAG = "may-skip"
 """Declares every gap of a test. ``may-skip:NAME`` declares only the gaps with that name."""
-DEDICATED_MACHINE_TAG = "needs:dedicated-machine"
+DEDICATED_MACHINE_TAG = "needs:dedicated"
 """Marks a test whose own commands change more of a node than the lab's Ray and directories."""
 MANAGERS_GAP, SUPERVISOR_GAP, DASHBOARD_GAP = "managers", "supervisor", "dashboard"
 FIX_BY_GAP = {

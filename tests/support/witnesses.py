@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import threading
+from functools import wraps
 from uuid import uuid4
 
 from sage_cluster.config.schema import is_loopback
@@ -11,6 +13,13 @@ from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import parse_answer
 from sage_cluster.on_node import main
 from sage_cluster.on_node.cluster_record import record
+
+
+def await_late_requests():
+    """Wait for the requests that an operation has left behind, because it does not wait for every witness."""
+    for thread in threading.enumerate():
+        if thread.name.startswith("witness-") and thread.is_alive():  # one that is starting cannot be joined
+            thread.join(timeout=5)
 
 
 class Witnesses:
@@ -32,6 +41,7 @@ class Witnesses:
         monkeypatch.setattr(RayNodes, "sync_shared_state", sync_shared_state)
         real_fetch = RayNodes.fetch_client_auth_environ
 
+        @wraps(real_fetch)
         def fetch_client_auth_environ(nodes, head):
             if is_loopback(head.target.host) or not head.follows_head_token:
                 return real_fetch(nodes, head)

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import gc
-import threading
 
 import pytest
 from hypothesis import HealthCheck, is_hypothesis_test, settings
 
 from sage_cluster.config import exposure
 from sage_cluster.on_node.session import state_files
-from tests.support.witnesses import Witnesses
+from tests.support.witnesses import Witnesses, await_late_requests
 
 # How long an example takes says more about the machine's other work than about the code.
 settings.register_profile("project", deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -45,7 +44,4 @@ def witnesses():
     """Every operation asks the witnesses first, and no test may reach for a machine that a configuration names."""
     with pytest.MonkeyPatch.context() as patch:
         yield Witnesses(patch)
-        # An operation does not wait for every witness. A late request would reach the next test's cluster.
-        for thread in threading.enumerate():
-            if thread.name.startswith("witness-") and thread.is_alive():  # one that is starting cannot be joined
-                thread.join(timeout=5)
+        await_late_requests()  # one would reach the next test's cluster

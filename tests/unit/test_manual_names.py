@@ -42,13 +42,13 @@ EXEMPT = {
     *("ActorUnavailableError", "OutOfDiskError", "max_failures", "num_cpus=", "storage_path", "timeout_s"),
     *("RAY_RUNTIME_ENV_WORKING_DIR_CACHE_SIZE_GB", "runtime_env_setup"),
     # other programs
-    *("--rerunfailed", "--testlevelsplit", "dialect="),
+    *("--rerunfailed", "--testlevelsplit", "dialect=", "hidepid="),
     *("--device", "--env-file", "--group-add", "--preserve-env", "--runtime", "--shm-size", "--ulimit"),
     *("--constraint", "--prefer-binary", "POETRY_HTTP_BASIC_NAME_PASSWORD", "UV_INDEX_NAME_PASSWORD"),
     *("API_KEY", "Cookie", "Given", "Then", "kube_control_plane", "kvm_amd", "sch_netem", "ssh -G", "tags="),
     # ours, but of another kind than they look, or composed at run time
     *("--only", "fix=", "option", "report", "sage_cluster.on_node.x", "sage_lab.slow_nodes"),
-    *("REDIS_HOST", "REDIS_PORT", "REDIS_URL"),
+    *("REDIS_HOST", "REDIS_PASSWORD", "NAME_PASSWORD", "REDIS_PORT", "REDIS_URL"),
 }
 """Quoted words that the checks cannot find in the product."""
 CALL = re.compile(r"(?<![\w/])([A-Za-z_][\w.]*)\(")

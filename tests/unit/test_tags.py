@@ -45,7 +45,7 @@ def test_what_breaks_something_is_destructive(planned: list[PlannedTest]) -> Non
 def test_every_tag_stands_in_the_table_of_the_document(planned: list[PlannedTest]) -> None:
     page = (ROOT / "docs" / "running-tests.md").read_text(encoding="utf-8")
     first_cells = re.findall(r"^\| ([^|]*) \|", page, re.MULTILINE)
-    rows = {tag for cell in first_cells for tag in re.findall(r"`([\w-]+)`", cell)}
+    rows = {tag for cell in first_cells for tag in re.findall(r"`([\w-]+)[:`]", cell)}
     used = {tag.partition(":")[0] for test in planned for tag in test.tags}
     assert not used - rows
     assert not (LAYERS | COSTS | {"smoke", "destructive"}) - rows

@@ -36,16 +36,16 @@ Keywords Remove Only What Belongs To The Lab
     Node Should Be Clean    worker-1
 
 Fault Of The Whole Machine Is Skipped
-    [Tags]    may-skip:dedicated-machine
+    [Tags]    may-skip:dedicated
     Inject Fault    disk full    worker-1
     Node Should Be Clean    worker-1
 
 Keyword For The Whole Machine Is Skipped
-    [Tags]    may-skip:dedicated-machine
+    [Tags]    may-skip:dedicated
     Hide Python On All Nodes
     Node Should Be Clean    worker-1
 
 Command For The Whole Machine Is Skipped
-    [Tags]    needs:dedicated-machine    may-skip:dedicated-machine
+    [Tags]    needs:dedicated    may-skip:dedicated
     Run On Node    worker-1    rm -r ~/.sage/deploy    user=sage
     Node Should Be Clean    worker-1

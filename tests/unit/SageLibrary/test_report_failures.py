@@ -265,7 +265,11 @@ def test_the_evidence_says_when_the_test_began_by_the_nodes_own_clock(tmp_path: 
     lab = cast(
         "Lab",
         SimpleNamespace(
-            nodes=[SimpleNamespace(name="worker-1")], run=run, provider="uml", config_path=tmp_path / "config.yaml"
+            nodes=[SimpleNamespace(name="worker-1")],
+            node=lambda _: SimpleNamespace(own_ray_directories=None),
+            run=run,
+            provider="uml",
+            config_path=tmp_path / "config.yaml",
         ),
     )
     collect(lab, tmp_path, time.monotonic() - 60)

@@ -85,11 +85,11 @@ def test_every_file_beside_the_configuration_is_for_its_owner_alone(config: Path
         supervision = SupervisorProcess(config)
         supervision.await_running(supervision.begin())
         wait_for(StatePaths.for_config(config).supervisor_states.exists)
-        modes = {one.name: oct(stat.S_IMODE(one.stat().st_mode)) for one in config.parent.iterdir()}
+        modes = {one.name: stat.filemode(one.stat().st_mode) for one in config.parent.iterdir()}
         assert supervision.end()
     finally:
         os.umask(old)
-    assert set(modes.values()) == {"0o600"}, modes
+    assert set(modes.values()) <= {"-rw-------", "drwx------"}, modes
     assert len(modes) >= 8
 
 

@@ -26,6 +26,7 @@ from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
 from tests.support.played_nodes import play_nodes
 from tests.support.waiting import wait_for
+from tests.support.witnesses import await_late_requests
 
 CONFIG = "head: {host: head}\nworkers_ssh_hosts: a,b,c\nrecovery: {enabled: false}\n"
 ALL = {"head", "a", "b", "c"}
@@ -153,6 +154,7 @@ def test_a_head_that_alone_answers_is_not_repaired_at_once(alice, nodes):
 def test_a_stop_that_no_witness_heard_holds_on_the_node_that_it_reached(alice, bob, nodes):
     nodes.away |= {"head", "a", "b"}
     bob.stop_cluster()
+    await_late_requests()
     nodes.away.clear()
     assert "an operator stopped this node" in repair(alice, "c").message_by_node["c"]
     assert "c" not in nodes.running

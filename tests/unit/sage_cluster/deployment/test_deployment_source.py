@@ -113,7 +113,8 @@ SECRETS = """
 @pytest.mark.parametrize("written", [str, str.upper, str.title], ids=["small", "capitals", "title"])
 def test_the_usual_names_of_secrets_are_known(tmp_path: Path, written: Callable[[str], str]) -> None:
     lay_out(tmp_path, {"setup.py": "", **{f"pkg/{written(name)}": "x" for name in SECRETS.split()}})
-    paste_refusal(read_source_tree, tmp_path, "omit")
+    for _ in range(2):  # one refusal lists at most 20 of the 32 ambiguous names
+        paste_refusal(read_source_tree, tmp_path, "omit")
     assert read_source_tree(tmp_path).files == (".rayignore", "setup.py")
 
 
