@@ -243,7 +243,8 @@ class Context:
         # Check the configuration too, because the head can move to another node.
         is_head = node == self.cluster.config.get("head.host") or self.lab.node(node).role == "head"
         section = "head" if is_head else "worker"
-        return str(self.cluster.config.get(f"{section}.temp_dir")).replace("{name}", node)
+        template = str(self.cluster.config.get(f"{section}.temp_dir"))
+        return template.replace("{name}", node).replace("{user}", str(self.cluster.config.get("ssh.user")))
 
     @property
     def stall_monitor(self) -> StallMonitor:
