@@ -12,6 +12,7 @@ import pytest
 
 from sage_cluster import ClusterManager, ConfigManager, SageError
 from sage_cluster.nodes.agent import WATCH_IDLE_TIMEOUT_SECONDS
+from sage_cluster.nodes.program import PROMPT
 from sage_lab import Lab
 from tests.support.supervisor import events, kinds, signal, states, wait_until_all_run
 from tests.support.waiting import wait_for
@@ -92,7 +93,9 @@ def test_two_workers_are_repaired_at_the_same_time(lab: Lab, supervised: Cluster
     assert max(times["repairing"]) < min(times["repaired"])
 
 
-def test_a_hung_raylet_is_fenced(lab: Lab, supervised: ClusterManager) -> None:
+def test_a_hung_raylet_is_fenced(lab: Lab, supervised: ClusterManager, request: pytest.FixtureRequest) -> None:
+    supervised.config.set("recovery.hung_after", 2)
+    request.addfinalizer(lambda: supervised.config.unset("recovery.hung_after"))
     since = signal(lab, supervised, "worker-2", "raylet", "STOP")
     wait_for(lambda: "running" in kinds(events(supervised, since, "worker-2")), True, 60)
     wait_until_all_run(supervised, 40)
@@ -128,7 +131,7 @@ def test_a_cut_leaves_no_watch_on_the_node(lab: Lab, supervised: ClusterManager)
 def watches(lab: Lab, node: str) -> int:
     """How many watches run there."""
     shown = lab.run(node, ["ps", "-ww", "-eo", "args"]).stdout.splitlines()
-    return sum(" watch {" in line and " -I -S -c " in line and not line.startswith("bash") for line in shown)
+    return sum(f" watch {PROMPT}" in line and " -I -S -c " in line and not line.startswith("bash") for line in shown)
 
 
 def test_a_worker_whose_power_returns_is_started(lab: Lab, supervised: ClusterManager) -> None:

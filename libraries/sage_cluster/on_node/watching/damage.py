@@ -59,11 +59,14 @@ def restart_part(record: RunRecord, role: str, raylet: Process) -> None:
     import subprocess
 
     command = record["parts"][role]
+    environ = dict(variable.split("=", 1) for variable in raylet.environ if "=" in variable)
+    if role == "client_server":  # gRPC's fork handlers crash some of the servers that it starts for clients (Ray 63202)
+        environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
     with ExitStack() as stack:
         stdout, stderr = (stack.enter_context(open(path, "ab")) for path in command["output_paths"])
         subprocess.Popen(
             command["argv"],
-            env=dict(variable.split("=", 1) for variable in raylet.environ if "=" in variable),
+            env=environ,
             stdin=subprocess.DEVNULL,
             stdout=stdout,
             stderr=stderr,
