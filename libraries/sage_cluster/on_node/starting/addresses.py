@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import StartSpec
 
 SELF_CONNECT_TIMEOUT_SECONDS = 1.0
+GCS_POLL_TIMEOUT_SECONDS = 1.0
 
 
 def choose_node_address(spec: StartSpec) -> str:
@@ -60,6 +61,12 @@ def check_route_to_head(spec: StartSpec) -> None:
     )
     if connection_error:
         raise StartError(connection_error)
+
+
+def has_head_gcs_ended(spec: StartSpec) -> bool:
+    """Return whether the head refuses connections to its GCS. Silence does not count, because the link may be slow."""
+    error = ports.get_connection_error(spec["head_host"], spec["head_port"], GCS_POLL_TIMEOUT_SECONDS)
+    return error == os.strerror(errno.ECONNREFUSED)
 
 
 def check_route_before_head_start(spec: StartSpec) -> None:

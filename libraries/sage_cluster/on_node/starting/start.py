@@ -104,6 +104,7 @@ FATAL_LOG_LINE_PATTERN = re.compile(r"^\[[^]]* C \d+ \d+\] .*", re.MULTILINE)
 """Matches a fatal line in the log of a raylet or a GCS. Such a line says why the process aborted."""
 DASHBOARD_FAILURE_PATTERN = re.compile(r"Failed to start the dashboard.*|Module \w+ failed to start.*")
 """Matches dashboard failures. Ray prints the dashboard's log after them, so the output's tail would miss them."""
+HEAD_POLL_INTERVAL_SECONDS = 5.0
 START_POLL_INTERVAL_SECONDS = 0.5
 RAYLET_POLLS_PER_TIMEOUT = 2400
 """The number of polls per start timeout until the raylet appears.
@@ -486,7 +487,7 @@ def _run_ray_start(
             else _spawn_ray_start(command, preflight_result.environment, environ, output)
         )
         _report_stage(spec, STAGE_RAY_START_RUNNING)
-        problem = _await_ray_start(process, temp_dir, float(spec["timeout"]), on_raylet_started, existing_logs)
+        problem = _await_ray_start(process, spec, on_raylet_started, existing_logs)
         if not problem:
             _report_stage(spec, STAGE_ACCEPTING_WORKERS)
         if raylet_waits_for_port_files and not problem:
@@ -550,17 +551,17 @@ def _await_agents(temp_dir: str, deadline: float) -> str:
 
 def _await_ray_start(
     process: subprocess.Popen[bytes],
-    temp_dir: str,
-    timeout: float,
+    spec: StartSpec,
     on_raylet_started: Callable[[Process], None],
     existing_logs: Collection[str],
 ) -> str:
     """Wait for `ray start` to exit. Returns an error message, or "" on success.
 
     `ray start` is killed early if the raylet or the GCS dies. Left running, it would wait 30 s for a dead raylet, and
-    even longer for a dead GCS.
+    even longer for a dead GCS. Meanwhile the start holds the cluster's lock, which the repair of the head needs.
     """
-    start_time = time.monotonic()
+    temp_dir, timeout = spec["temp_dir"], float(spec["timeout"])
+    start_time = head_seen_time = time.monotonic()
     server_by_role: dict[str, Process] = {}
     missing_since_by_role: dict[str, float] = {}
     handle = ProcessHandle(process.pid)
@@ -594,6 +595,10 @@ def _await_ray_start(
                     SERVER_EXIT_GRACE_SECONDS if role in server_by_role else timeout * SERVER_SPAWN_TIMEOUT_FRACTION
                 ):
                     return _abort_start(process, now - start_time, f": the {DISPLAY_NAME_BY_ROLE[role]} had ended")
+            if spec["role"] == "worker" and now - head_seen_time >= HEAD_POLL_INTERVAL_SECONDS:
+                if addresses.has_head_gcs_ended(spec):
+                    return _abort_start(process, now - start_time, ": the head's GCS had ended")
+                head_seen_time = now
             if now - start_time >= timeout:
                 return _abort_start(process, now - start_time)
     finally:

@@ -401,3 +401,17 @@ def test_the_dashboard_may_take_as_long_as_the_start(tmp_path, temp_dir):
     ray = fake_ray(tmp_path, 'echo "waits $RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT"; exit 1')
     with pytest.raises(RayStartFailedError, match="waits 300"):
         start({**head_spec(temp_dir, ray), "timeout": 300.0})
+
+
+@pytest.mark.parametrize("has_head_ended", [True, False])
+def test_a_slow_worker_is_waited_for_only_while_its_head_runs(tmp_path, temp_dir, monkeypatch, has_head_ended):
+    monkeypatch.setattr(start_module, "HEAD_POLL_INTERVAL_SECONDS", 0.1)
+    with socket.create_server(("127.0.0.1", 0)) as gcs:
+        spec = worker_spec(temp_dir, fake_ray(tmp_path, "sleep 1.5; raylet"), gcs.getsockname()[1])
+        if has_head_ended:
+            monkeypatch.setattr(start_module, "_report_stage", lambda *_: gcs.close())  # once `ray start` runs
+            with pytest.raises(RayStartFailedError, match="the head's GCS had ended"):
+                start(spec)
+        else:
+            assert start(spec)["raylet_pid"] > 0
+    assert bool(pids(temp_dir)) != has_head_ended
