@@ -126,7 +126,7 @@ Commands Handle Unusual Configuration Files
     pool: {hosts: [a, b, c]}    0    config import FILE    good, 2 workers
     head: {host: a}    0    config get head.num_cpus    null
     head: {host: a, num_cpus: 0}    0    config check    num_cpus 0
-    head: {host: a, dashboard_host: 192.0.2.1}    0    config check    no login
+    {head: {host: a, dashboard_host: 192.0.2.1}, cluster: {auth: false}}    0    config check    no login
     head: {host: a, dashboard: 1}    0    config set head.dashboard true    -> true, when Ray starts again
     workers_ssh_hosts: [{host: a}, {host: b, num_gpu: 4}]    0    config check    did you mean    num_gpus
     worker: {labels: {zone: east}}\nworkers_ssh_hosts: [{host: a, labels: {zone: west}}]    0    config check    west
