@@ -23,7 +23,6 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from robot.api import logger
 from robot.api.deco import keyword
-from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import errors
 from sage_cluster.errors import SageError, SshError
@@ -31,14 +30,13 @@ from sage_cluster.ssh.key_file import decrypt_key_file
 from sage_cluster.ssh.pool import SshPool, map_in_parallel
 from sage_cluster.ssh.target import Target
 from sage_lab import Capability
-from sage_results.recording.verdict import DeadlineError, InfraError
+from sage_results.recording.verdict import DeadlineError
 from SageLibrary.arguments.node_name import Host, NodeName, require_at_least_one_node
 from SageLibrary.keywords.component import Component
 from SageLibrary.tags import CHECK_TAG, make_fault_tags
 from SageLibrary.waiting import scale_seconds, wait_for_value
 
 DEFAULT_COMMAND_TIMEOUT = timedelta(seconds=10)
-LOGIN_TIMEOUT_SECONDS = 10.0
 KILL_SSH_SESSION_SCRIPT = """
 echo ran >> "$0"
 up=$$
@@ -426,35 +424,6 @@ class ConnectionKeywords(Component):
             ["ssh-keygen", "-q", "-s", ca_key_path, "-I", "nobody", "-n", "sage", public_key_path], check=True
         )
         return key_path
-
-
-class SshLoginKeywords(Component):
-    """SSHLibrary login."""
-
-    @keyword
-    def log_in_to_node(self, node: NodeName) -> None:
-        """Logs in to the node with SSHLibrary, bypassing the cluster's network. Needs ``resources/ssh.resource``.
-
-        SSHLibrary's keywords then act on this node, until `Log Out Of Every Node`. The connection's alias for
-        ``Switch Connection`` is the node's name. Fails with an infrastructure error if the login is refused.
-
-        | Log In To Node | worker-1 |
-        | ${output}= | Execute Command | uptime |
-        """
-        library: Any = BuiltIn().get_library_instance("SSHLibrary")
-        settings = paramiko.SSHConfig.from_path(str(self.context.lab.ssh_config_path)).lookup(node)
-        timeout_text = f"{LOGIN_TIMEOUT_SECONDS * self.context.lab.slowdown:g} s"
-        library.open_connection(
-            settings["hostname"], alias=node, port=int(settings.get("port", 22)), timeout=timeout_text
-        )
-        client: paramiko.SSHClient = library.current.client
-        client.load_host_keys(settings["userknownhostsfile"].strip('"'))
-        client.set_missing_host_key_policy(paramiko.RejectPolicy())
-        try:
-            library.login_with_public_key(settings["user"], settings["identityfile"][0])
-        except (OSError, RuntimeError, paramiko.SSHException) as error:
-            library.close_connection()
-            raise InfraError(f"SSHLibrary could not log in to {node}: {type(error).__name__}: {error}") from error
 
 
 @contextmanager

@@ -22,6 +22,7 @@ from SageLibrary.steps.health import require_supervisor_pid
 from SageLibrary.steps.members import list_configured_workers
 from SageLibrary.stress.long_manager import ClusterManagerSubprocess
 from SageLibrary.stress.model import Action, Operation
+from SageLibrary.stress.random_faults import RandomFault, choose_random_fault
 from SageLibrary.stress.sampling import (
     MIN_SAMPLES,
     MetricTrend,
@@ -29,7 +30,6 @@ from SageLibrary.stress.sampling import (
     get_growth_limits,
     sample_resource_usage,
 )
-from SageLibrary.stress.schedule import RandomFault, choose_random_fault
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import wait_for_value

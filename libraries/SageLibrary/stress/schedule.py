@@ -1,4 +1,4 @@
-"""Generate random faults and fault schedules for stress tests, and simpler versions of a schedule."""
+"""Generate random fault schedules for a search, and simpler versions of a schedule."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from sage_lab.faults import FaultKind, catalogue
-from SageLibrary.stress.model import Action, Operation
 
 
 def _get_fault_duration_ranges(role: str) -> dict[FaultKind, tuple[float, float]]:
@@ -30,38 +29,6 @@ MAX_WORKLOADS_PER_SCHEDULE, MAX_FAULTS_PER_SCHEDULE = 2, 2
 MAX_FAULT_DELAY_SECONDS = 5.0
 MIN_FAULT_DURATION_SECONDS = 1.0
 ROBOT_CELL_SEPARATOR = "    "
-
-
-@dataclass(frozen=True)
-class RandomFault:
-    """A randomly chosen fault. ``next_operation`` is the cluster operation to run after the fault is healed."""
-
-    kind: FaultKind
-    targets: tuple[str, ...]
-    duration_seconds: float
-    next_operation: Operation
-
-    def __str__(self) -> str:
-        return f"{self.kind.value} on {', '.join(self.targets)} for {self.duration_seconds:.0f} s"
-
-
-def choose_random_fault(rng: random.Random, workers: Sequence[str], spare_node: str) -> RandomFault:
-    """Choose a random fault. It targets the head 10% of the time, and one or two workers otherwise."""
-    targets = ["head"]
-    duration_ranges = HEAD_FAULT_DURATION_RANGES
-    if rng.random() > 0.1:  # noqa: PLR2004 - as the docstring says
-        targets = rng.sample(list(workers), k=rng.choice((1, 1, 1, 2)))
-        duration_ranges = WORKER_FAULT_DURATION_RANGES
-    kind = rng.choice(list(duration_ranges))
-    next_operation = rng.choice(
-        (
-            Operation(Action.STATUS),
-            Operation(Action.START_ALL),
-            Operation(Action.RESTART, rng.choice(list(workers))),
-            Operation(Action.ADD, spare_node),
-        )
-    )
-    return RandomFault(kind, tuple(targets), rng.uniform(*duration_ranges[kind]), next_operation)
 
 
 @dataclass(frozen=True)

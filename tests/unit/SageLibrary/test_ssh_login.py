@@ -14,8 +14,7 @@ from sage_lab import Topology, files
 from sage_lab.model import list_topology_nodes
 from sage_results.recording.verdict import InfraError
 from SageLibrary.context import Context
-from SageLibrary.keywords import connection
-from SageLibrary.keywords.connection import SshLoginKeywords
+from SageLibrary.keywords.ssh_login import SshLoginKeywords
 from tests.support.robot_runs import ROOT, run_module
 
 SUITE = """*** Settings ***
