@@ -7,9 +7,9 @@ from typing import Any
 
 from benchmarks.errors import BenchmarkError
 from sage_cluster.config.schema import Config
+from sage_harness.observers.ray_watch import NODE_QUERY_ERRORS, query_nodes
 from sage_lab import Lab
 from sage_results.recording.recording import ALIVE
-from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_nodes
 
 WAIT_FOR_NODES_TIMEOUT_SECONDS = 30.0
 POLL_INTERVAL_SECONDS = 0.1

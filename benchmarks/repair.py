@@ -17,9 +17,9 @@ from benchmarks.start import MANAGER_VARIANT, PLAIN_RAY_START_VARIANT, ClusterSt
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.waiting import wait_until
+from sage_harness.observers.ray_watch import query_nodes
 from sage_lab import Lab
 from sage_results.recording.recording import ALIVE
-from SageLibrary.observers.ray_watch import query_nodes
 
 WORKER_COUNT = 2
 OPERATION_TIMEOUT_SECONDS = 60.0

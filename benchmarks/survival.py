@@ -11,14 +11,14 @@ from typing import Any
 
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
+from sage_apps.judge import history
+from sage_apps.judge.judge import WorkloadEvaluation, evaluate_history
+from sage_apps.workloads.running import RunningWorkloads
 from sage_cluster import ClusterManager, ConfigManager
+from sage_harness.vocabulary.workload import Workload
 from sage_lab import Lab
 from sage_lab.faults import FaultKind, inject
 from sage_results.recording.recording import Fault
-from SageLibrary.arguments.workload import Workload
-from SageLibrary.work import history
-from SageLibrary.work.judge import WorkloadEvaluation, evaluate_history
-from SageLibrary.work.running import RunningWorkloads
 
 MIXED_WORKLOAD = Workload.parse("tasks, actors, named actor, placement groups")
 FAULT_TARGET_NODE = "worker-3"

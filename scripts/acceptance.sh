@@ -19,7 +19,7 @@ if [[ $EUID -ne 0 && "${SAGE_LAB_PROVIDER:-uml}" == uml && "${LAB_OPTIONS:-}" !=
     make --silent uml-box || exit 3
 fi
 sweep() {
-    python -m SageLibrary.keep_lab "$?" || sage-lab sweep >/dev/null
+    python -m sage_harness.labs.keep_lab "$?" || sage-lab sweep >/dev/null
 }
 nodes="${SAGE_LAB_TOPOLOGY:+--topology $SAGE_LAB_TOPOLOGY}"
 read -r -a lab_options <<<"${LAB_OPTIONS:-${nodes:---workers ${LAB_WORKERS:-2} --spare new-worker}}"

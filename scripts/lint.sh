@@ -6,8 +6,8 @@ cd "$(dirname "$(readlink -f "$0")")/.."
 trap wait EXIT
 # Restore SIGINT, which a script's background jobs would otherwise ignore.
 # mypy runs in the background because it takes as long as all other checks together.
-env --default-signal=INT mypy -p sage_cluster -p sage_lab -p SageLibrary -p sage_results -p sage_test -p sage_cli -p benchmarks \
-    -p scripts.tiers &
+env --default-signal=INT mypy -p sage_cluster -p sage_lab -p SageLibrary -p sage_results -p sage_test -p sage_cli \
+    -p sage_apps -p sage_harness -p benchmarks -p scripts.tiers &
 types=$!
 ruff check --no-cache .  # its cache misses that a new directory changes the order of imports
 ruff format --check .

@@ -23,6 +23,8 @@ SECTION_TITLES_BY_PACKAGE = {
     "sage_cluster": "sage-cluster",
     "sage_lab": "sage-lab",
     "SageLibrary": "Keywords of the suites",
+    "sage_harness": "Keywords of the suites",
+    "sage_apps": "Keywords of the suites",
     "sage_test": "sage-test",
     "sage_results": "Reports",
     "sage_cli": "All commands",
@@ -98,13 +100,13 @@ def find_error_messages(package: str) -> Iterator[ErrorMessage]:
                 )
 
 
-def read_error_descriptions(package: str) -> dict[str, str]:
+def read_error_descriptions(*packages: str) -> dict[str, str]:
     """Return the description of each error class, keyed by class name.
 
-    The classes of all packages are included. If two classes have the same name, the one in ``package`` wins.
+    The classes of all packages are included. If two classes have the same name, the one in ``packages`` wins.
     """
     descriptions = dict(EXTERNAL_ERROR_DESCRIPTIONS)
-    for defining_package in (*SECTION_TITLES_BY_PACKAGE, package):
+    for defining_package in (*SECTION_TITLES_BY_PACKAGE, *packages):
         descriptions |= _read_error_class_docstrings(defining_package)
     return descriptions
 
@@ -125,11 +127,13 @@ def _read_error_class_docstrings(package: str) -> dict[str, str]:
 def render_page(fixes_and_causes: dict[str, dict[str, str]]) -> str:
     """Return the error reference page as Markdown. ``fixes_and_causes`` is the content of docs/fixes.yaml."""
     parts = [PAGE_HEADER]
-    for package, title in SECTION_TITLES_BY_PACKAGE.items():
+    for title in dict.fromkeys(SECTION_TITLES_BY_PACKAGE.values()):
+        packages = [package for package, own_title in SECTION_TITLES_BY_PACKAGE.items() if own_title == title]
         parts.append(f"## {title}\n")
-        descriptions = read_error_descriptions(package)
+        descriptions = read_error_descriptions(*packages)
         error_messages = sorted(
-            set(find_error_messages(package)), key=lambda entry: (entry.error_class_name, entry.text)
+            {message for package in packages for message in find_error_messages(package)},
+            key=lambda entry: (entry.error_class_name, entry.text),
         )
         for error_class_name in dict.fromkeys(message.error_class_name for message in error_messages):
             parts.append(f"### {error_class_name}\n\n{descriptions[error_class_name]}\n")

@@ -9,8 +9,8 @@ import sys
 import click
 from packaging.version import Version
 
+from sage_apps.spec.versions import get_supported_ray_versions
 from sage_test.running.side_by_side import _list_ray_releases
-from SageLibrary.application.spec.versions import get_supported_ray_versions
 
 RESULTS = "results/newer-ray"
 TIME_LIMIT = ("timeout", "--foreground", "--signal=INT", "--kill-after=2m", "12m")

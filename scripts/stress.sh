@@ -3,7 +3,7 @@
 # LAB_WORKERS, SEED, OPERATIONS, ROUNDS, STEPS and SOAK, if set, are passed to the suite as variables.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
-LAB_WORKERS="${LAB_WORKERS:-$(.venv/bin/python -m SageLibrary.stress.capacity)}"
+LAB_WORKERS="${LAB_WORKERS:-$(.venv/bin/python -m SageLibrary.selftest.stress.capacity)}"
 variables=(--variable "LAB_WORKERS:$LAB_WORKERS")
 for name in SEED OPERATIONS ROUNDS STEPS SOAK; do
     [[ -z "${!name:-}" ]] || variables+=(--variable "$name:${!name}")

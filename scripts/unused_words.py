@@ -15,9 +15,9 @@ from robot import result, running
 from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_harness.vocabulary.choices import normalise_name
 from sage_test.reference.keywords import load_keywords
 from sage_test.reference.values import list_argument_value_entries
-from SageLibrary.arguments.vocabulary import normalise_name
 
 REPOSITORY_ROOT = Path(__file__).resolve().parents[1]
 FREE_FORM_VALUE_KINDS = {"argument", "time", "node"}

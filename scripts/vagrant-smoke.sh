@@ -9,7 +9,7 @@ inputs=(
     Vagrantfile constraints.txt provision resources/topologies scripts/fresh scripts/fresh.sh scripts/vagrant-smoke.sh
     libraries/sage_lab/{files,slowdown,topology,vagrant_project}.py libraries/sage_lab/providers/vagrant
     libraries/sage_lab/providers/{known_hosts,ssh_access,ssh_tunnel,sshd,vm_access,vm_write_protection}.py
-    libraries/SageLibrary/{lab_choice,patience}.py
+    libraries/sage_harness/{labs/lab_choice,settings/patience}.py
 )
 digest=$(git rev-parse "${inputs[@]/#/HEAD:}" | sha256sum | cut -d ' ' -f 1)   # fails if an input has moved
 if [[ "$digest" == "$(cat "$record" 2>/dev/null)" ]]; then

@@ -363,7 +363,7 @@ Start Dependency: |
 Soak: |
   The soak takes a sample after each recovery. It discards the first quarter and fits a Theil-Sen slope; fewer than six samples, or
   faults with an effect, are inconclusive. Over the run, threads, descriptors and connections may grow by 2, and memory by 8 MiB or 10 %, whichever is more.
-  `libraries/SageLibrary/stress/sampling.py` also limits the nodes' processes, files and logs.
+  `libraries/SageLibrary/selftest/stress/sampling.py` also limits the nodes' processes, files and logs.
 
 Stress: |
   Random operations include invalid ones, and run without a supervisor. After concurrent calls, the cluster must match the successful

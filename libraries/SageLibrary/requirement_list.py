@@ -7,8 +7,8 @@ from pathlib import Path
 
 from sage_cli.chinese_words import translate_name
 from sage_cli.data import find_data_path
+from sage_harness.spreadsheets.table_file import read_table
 from sage_results.recording.requirements import Requirement
-from SageLibrary.table_file import read_table
 
 COLUMNS = ("requirement", "text", "test", "tag")
 _COLUMN_BY_OTHER_NAME = {"tests": "test", "test name": "test", "tags": "tag", "labels": "tag", "documentation": "text"}

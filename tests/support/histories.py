@@ -8,9 +8,9 @@ from typing import Any
 
 from hypothesis import strategies as st
 
+from sage_apps.judge.history import History, build_history, fault_to_event
 from sage_results.recording.events import Event
 from sage_results.recording.recording import Fault
-from SageLibrary.work.history import History, build_history, fault_to_event
 
 WORKERS = ("worker-1", "worker-2", "worker-3")
 Spoil = Callable[["Written"], None]

@@ -11,19 +11,19 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 from unittest.mock import MagicMock
 
+from sage_apps.judge import history
+from sage_apps.judge.promise import Promise
+from sage_apps.services import answers, balancer, probe, scenario
+from sage_apps.services.read_back import WriteVerifier
+from sage_apps.services.request_mix import RequestMix
+from sage_apps.services.scenario import ServiceScenario, ServiceUnderTest
+from sage_apps.workloads import runner as work
+from sage_harness.vocabulary.faults import Faults
+from sage_harness.vocabulary.moment import NO_DELAY
+from sage_harness.vocabulary.row import ScenarioRow
+from sage_harness.vocabulary.target import Target
 from sage_results.recording.events import Event
 from sage_results.recording.recording import Fault
-from SageLibrary.application.services import answers, balancer, probe, scenario
-from SageLibrary.application.services.read_back import WriteVerifier
-from SageLibrary.application.services.request_mix import RequestMix
-from SageLibrary.application.services.scenario import ServiceScenario, ServiceUnderTest
-from SageLibrary.arguments.faults import Faults
-from SageLibrary.arguments.moment import NO_DELAY
-from SageLibrary.arguments.row import ScenarioRow
-from SageLibrary.arguments.target import Target
-from SageLibrary.steps import work
-from SageLibrary.work import history
-from SageLibrary.work.promise import Promise
 
 
 class Shop:
@@ -109,7 +109,7 @@ def run_row(
     ``other_shop`` answers behind the proxy of another node. The fault hits the head, and the dependency runs on
     the node ``store``. ``idle_message`` is what the target's processes show.
     """
-    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 0.01)
+    monkeypatch.setattr("sage_harness.waiting._slowdown_factor", 0.01)
     monkeypatch.setattr(probe, "REQUEST_TIMEOUT_SECONDS", 6000)
     monkeypatch.setattr(answers, "MAX_SERIES_SECONDS", 6000)
     monkeypatch.setattr(answers, "RATE_LIMIT_WINDOW_SECONDS", 0)

@@ -5,13 +5,13 @@ from datetime import timedelta
 from pathlib import Path
 from unittest.mock import MagicMock, patch
 
+from sage_apps.judge import history
+from sage_apps.judge.judge import evaluate_history
+from sage_apps.services import survival
+from sage_apps.services.request_mix import RequestMix
+from sage_apps.services.serve_status import ServeStatus
 from sage_results.recording.events import Event
 from sage_results.recording.recording import Fault
-from SageLibrary.application.services import survival
-from SageLibrary.application.services.request_mix import RequestMix
-from SageLibrary.application.services.serve_status import ServeStatus
-from SageLibrary.work import history
-from SageLibrary.work.judge import evaluate_history
 
 REQUEST = "GET /?data=abc"
 LATENCY_BY_BEHAVIOUR = {

@@ -14,8 +14,10 @@ from types import ModuleType
 
 import pytest
 
+import sage_apps
 import sage_cli
 import sage_cluster
+import sage_harness
 import sage_lab
 import sage_results
 import sage_test
@@ -24,6 +26,8 @@ import SageLibrary
 Function = Callable[..., typing.Any]
 FOR_TESTERS = (
     "SageLibrary.keywords",
+    "SageLibrary.selftest.keywords",
+    "SageLibrary.component",
     "SageLibrary.chinese",
     "SageLibrary.translation.readers",
 )  # their documentation says nothing of Python
@@ -36,7 +40,7 @@ NOT_ERRORS = (
 
 
 def modules() -> Iterator[ModuleType]:
-    for package in (sage_cli, sage_cluster, sage_lab, sage_results, sage_test, SageLibrary):
+    for package in (sage_cli, sage_cluster, sage_lab, sage_results, sage_test, SageLibrary, sage_apps, sage_harness):
         for found in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             if not found.name.endswith("__main__") and not found.name.startswith(FOR_TESTERS):
                 yield importlib.import_module(found.name)

@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from sage_apps.judge import history as work_history
 from sage_cli.formats import CONFIG_FORMAT_VERSION, FORMAT_VERSION
 from sage_cluster import ConfigManager
 from sage_cluster.coordination.membership import Membership
@@ -19,7 +20,6 @@ from sage_results.recording.recording import Recording
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import Outcome
 from sage_results.report import page
-from SageLibrary.work import history as work_history
 from tests.support.histories import begun
 
 NEWER = FORMAT_VERSION + 1

@@ -14,6 +14,7 @@ import yaml
 from sage_cluster import ConfigManager, NodeState
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.supervision.health import FAILURE_CONFIRMATION_SECONDS, Health, RepairAction
+from sage_harness.managers.by_command import ManagerDefinition
 from sage_lab.faults import catalogue
 from sage_lab.inventory import Inventory, InventoryMachine
 from sage_lab.provider_names import PROVIDER_CLASS_PATHS
@@ -21,7 +22,6 @@ from sage_lab.providers.registry import load_provider_class
 from sage_lab.topology import Topology
 from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, OUTCOMES_BY_SEVERITY
 from sage_test.reference.keywords import load_keywords
-from SageLibrary.managers.by_command import ManagerDefinition
 from tests.support.manual import (
     ALL_PAGES,
     BLOCK,

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from sage_cli.hand_back import hand_back
-from SageLibrary.keep_lab import format_lab_removal_command
+from sage_harness.labs.keep_lab import format_lab_removal_command
 
 ROOT = Path(__file__).parents[2]
 USER, GROUP = 54321, 54322

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from sage_harness.gaps import FIX_BY_GAP, MAY_SKIP_TAG, make_gap_tag
 from sage_lab import Capability
 from sage_lab.faults import FaultKind
 from sage_lab.model import SPARE
 from sage_test.running.durations import read_bundled_durations
 from sage_test.running.plan import PlannedTest, plan_tests
-from SageLibrary.gaps import FIX_BY_GAP, MAY_SKIP_TAG, make_gap_tag
 
 ROOT = Path(__file__).parents[2]
 LAYERS = {"config", "connection", "service", "orchestration"}

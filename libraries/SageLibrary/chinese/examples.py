@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from SageLibrary.arguments.target import AND
+from sage_harness.vocabulary.target import AND
 from SageLibrary.translation.words import load_translations
 
 _KEYWORDS_WITH_FREE_TEXT_ARGS = {"Json Output Should Contain Value", "Start Background Operation"}

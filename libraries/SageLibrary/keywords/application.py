@@ -10,24 +10,24 @@ from typing import Any
 from robot.api import logger
 from robot.api.deco import keyword
 
+from sage_apps.dependencies.definition import Dependency, create_dependency
+from sage_apps.dependencies.servers import start_dependency
+from sage_apps.spec.sources import resolve_requirements, split_comma_separated
+from sage_apps.staging.packages import install_requirements
+from sage_apps.staging.staging import list_cluster_nodes
 from sage_cli.sizes import parse_size
+from sage_harness.observers.metrics import scrape_metrics, sum_metric
+from sage_harness.steps.worker_settings import override_worker_settings
+from sage_harness.vocabulary.checks import with_argument_check
+from sage_harness.vocabulary.metric import Comparison, Metric
+from sage_harness.vocabulary.node_name import NodeName
+from sage_harness.vocabulary.target import NoSuchNodeError, Target
+from sage_harness.waiting import wait_until
 from sage_lab.model import SPARE
 from sage_lab.providers import Machine
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.application.packages import install_requirements
-from SageLibrary.application.spec.sources import resolve_requirements, split_comma_separated
-from SageLibrary.application.staging import list_cluster_nodes
-from SageLibrary.arguments.checks import with_argument_check
-from SageLibrary.arguments.metric import Comparison, Metric
-from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.arguments.target import NoSuchNodeError, Target
-from SageLibrary.dependencies.definition import Dependency, create_dependency
-from SageLibrary.keywords.component import Component
-from SageLibrary.observers.metrics import scrape_metrics, sum_metric
-from SageLibrary.steps.dependencies import start_dependency
-from SageLibrary.steps.worker_settings import override_worker_settings
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG
-from SageLibrary.waiting import wait_until
 
 EVERY_NODE = Target("every node")
 SPARE_NODE = NodeName(SPARE)

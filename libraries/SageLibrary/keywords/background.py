@@ -12,12 +12,12 @@ from robot.api.deco import keyword
 
 from sage_cluster import OperationResult
 from sage_cluster.state.paths import StatePaths
+from sage_harness.context import Context
+from sage_harness.steps.background import BackgroundOperations
+from sage_harness.waiting import wait_until
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.context import Context
-from SageLibrary.keywords.component import Component
-from SageLibrary.steps.background import BackgroundOperations
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG
-from SageLibrary.waiting import wait_until
 
 DEFAULT_WAIT_TIMEOUT = timedelta(minutes=1)
 SIGINT_EXIT_STATUS = 128 + signal.SIGINT

@@ -8,13 +8,13 @@ from typing import Literal
 from robot.api.deco import keyword
 
 from sage_cluster import OperationResult
-from SageLibrary.arguments.node_name import Host, NodeName
-from SageLibrary.blame import make_operation_error
-from SageLibrary.keywords.component import Component
-from SageLibrary.managers.by_command import CommandBasedManager
-from SageLibrary.steps.operations import ensure_cluster_running
+from sage_harness.blame import make_operation_error
+from sage_harness.managers.by_command import CommandBasedManager
+from sage_harness.steps.operations import ensure_cluster_running
+from sage_harness.vocabulary.node_name import Host, NodeName
+from sage_harness.waiting import scale_seconds
+from SageLibrary.component import Component
 from SageLibrary.tags import OPERATION_TAG
-from SageLibrary.waiting import scale_seconds
 
 LOCK_WAIT_TIMEOUT = timedelta(minutes=1)
 

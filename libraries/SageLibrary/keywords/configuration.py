@@ -11,15 +11,15 @@ from robot.api.types import Secret
 from sage_cluster.cli.config import is_known_key, make_unknown_key_error
 from sage_cluster.config.document import parse_value
 from sage_cluster.errors import ConfigError
-from SageLibrary.arguments.node_name import Host
-from SageLibrary.gaps import MANAGERS_GAP, GapError
-from SageLibrary.keywords.component import Component
-from SageLibrary.managers.choice import get_selected_manager
-from SageLibrary.patience import SCALED_CONFIG_KEYS
-from SageLibrary.redaction import redact, register_secret
-from SageLibrary.steps.members import configure_workers, list_configured_workers
+from sage_harness.gaps import MANAGERS_GAP, GapError
+from sage_harness.managers.choice import get_selected_manager
+from sage_harness.redaction import redact, register_secret
+from sage_harness.settings.patience import SCALED_CONFIG_KEYS
+from sage_harness.steps.members import configure_workers, list_configured_workers
+from sage_harness.vocabulary.node_name import Host
+from sage_harness.waiting import format_for_message, scale_seconds
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG
-from SageLibrary.waiting import format_for_message, scale_seconds
 
 EDITOR_SAVE_DURATION_SECONDS = 0.5
 

@@ -14,12 +14,12 @@ from robot.api.deco import keyword
 from sage_cli.data import find_data_path
 from sage_cluster import OperationResult
 from sage_cluster.deployment.own_package import fetch_dependency_wheels
-from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
-from SageLibrary.context import Context
-from SageLibrary.keywords.component import Component
+from sage_harness.context import Context
+from sage_harness.labs.wheels import download_wheels
+from sage_harness.vocabulary.node_name import NodeName, require_at_least_one_node
+from sage_harness.waiting import format_for_message
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG
-from SageLibrary.waiting import format_for_message
-from SageLibrary.wheels import download_wheels
 
 BYTES_PER_MEGABYTE = 1_000_000
 DUMMY_CACHE_ENTRY_COUNT = 30

@@ -9,15 +9,11 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cluster import NodeState
-from sage_results.recording.recording import Observation
-from sage_results.recording.verdict import DeadlineError
-from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.blame import make_operation_error
-from SageLibrary.gaps import DASHBOARD_GAP, MANAGERS_GAP, GapError
-from SageLibrary.keywords.component import Component
-from SageLibrary.steps.health import await_all_nodes_in_state, await_node_state, query_node_state, query_status
-from SageLibrary.tags import CHECK_TAG
-from SageLibrary.waiting import (
+from sage_harness.blame import make_operation_error
+from sage_harness.gaps import DASHBOARD_GAP, MANAGERS_GAP, GapError
+from sage_harness.steps.health import await_all_nodes_in_state, await_node_state, query_node_state, query_status
+from sage_harness.vocabulary.node_name import NodeName
+from sage_harness.waiting import (
     NO_WAIT,
     assert_value_stays,
     await_value,
@@ -25,6 +21,10 @@ from SageLibrary.waiting import (
     format_for_message,
     scale_seconds,
 )
+from sage_results.recording.recording import Observation
+from sage_results.recording.verdict import DeadlineError
+from SageLibrary.component import Component
+from SageLibrary.tags import CHECK_TAG
 
 
 class ExpectationKeywords(Component):

@@ -16,19 +16,19 @@ from robot.api import logger
 from robot.api.deco import keyword
 from robot.errors import ExecutionFailed  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_apps.judge.promise import Promise
+from sage_apps.search.loop import ScenarioAttempt, ScenarioSearch
+from sage_apps.search.schedule import FaultSchedule, generate_random_schedule, generate_simpler_schedules
+from sage_apps.workloads.runner import WorkloadRunner
 from sage_cli.waiting import Deadline
+from sage_harness.blame import make_operation_error
+from sage_harness.seed import choose_seed
+from sage_harness.steps.faults import inject_on_nodes
+from sage_harness.vocabulary.workload import Workload
 from sage_lab.faults import FaultKind, FaultNotEffectiveError, heal_all, kind_of
 from sage_results.recording.verdict import InconclusiveError, Outcome
-from SageLibrary.application.search.loop import ScenarioAttempt, ScenarioSearch
-from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import make_operation_error
-from SageLibrary.keywords.component import Component
-from SageLibrary.steps.faults import inject_on_nodes
-from SageLibrary.steps.work import WorkloadRunner
-from SageLibrary.stress.schedule import FaultSchedule, generate_random_schedule, generate_simpler_schedules
-from SageLibrary.stress.seed import choose_seed
+from SageLibrary.component import Component
 from SageLibrary.tags import make_fault_tags
-from SageLibrary.work.promise import Promise
 
 RERUNS_PER_FAULT_SCHEDULE = 3
 """The number of times that a fault schedule must pass before it is considered harmless."""

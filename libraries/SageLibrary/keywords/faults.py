@@ -11,26 +11,14 @@ from robot.api import logger
 from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_apps.dependencies.servers import restore_dependencies
 from sage_cluster import NodeState
 from sage_cluster.supervision.incidents import UNHEALTHY_STATES
-from sage_lab import Capability
-from sage_lab.faults import FaultKind, cluster_processes, heal_all
-from sage_lab.faults.agent import call_on_node
-from sage_lab.faults.on_node.process_faults import kill_own_processes
-from sage_results.recording.verdict import DeadlineError
-from SageLibrary.arguments.checks import check_fault_arguments, check_real_fault_arguments, with_argument_check
-from SageLibrary.arguments.faults import Faults
-from SageLibrary.arguments.moment import NO_DELAY, Moment
-from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
-from SageLibrary.arguments.row import ScenarioRow
-from SageLibrary.arguments.target import Target
-from SageLibrary.context import Context
-from SageLibrary.gaps import SUPERVISOR_GAP, GapError
-from SageLibrary.keywords.component import Component
-from SageLibrary.not_checked import record_not_checked
-from SageLibrary.steps.causes import assert_causes_fit_faults
-from SageLibrary.steps.dependencies import restore_dependencies
-from SageLibrary.steps.faults import (
+from sage_harness.context import Context
+from sage_harness.gaps import SUPERVISOR_GAP, GapError
+from sage_harness.not_checked import record_not_checked
+from sage_harness.steps.causes import assert_causes_fit_faults
+from sage_harness.steps.faults import (
     inject_and_heal,
     inject_in_turn,
     inject_on_nodes,
@@ -38,7 +26,7 @@ from SageLibrary.steps.faults import (
     restore_lost_nodes,
     sleep_for_fault_duration,
 )
-from SageLibrary.steps.health import (
+from sage_harness.steps.health import (
     HEALTHY_CLUSTER_TIMEOUT,
     await_all_reported_running,
     await_healthy,
@@ -46,12 +34,24 @@ from SageLibrary.steps.health import (
     await_node_state,
     get_detection_seconds,
 )
-from SageLibrary.steps.moments import TriggerWaiter
-from SageLibrary.steps.operations import ensure_cluster_running
-from SageLibrary.steps.processes import assert_processes_ended
-from SageLibrary.steps.task_check import assert_nodes_run_a_task
+from sage_harness.steps.moments import TriggerWaiter
+from sage_harness.steps.operations import ensure_cluster_running
+from sage_harness.steps.processes import assert_processes_ended
+from sage_harness.steps.task_check import assert_nodes_run_a_task
+from sage_harness.vocabulary.checks import check_fault_arguments, check_real_fault_arguments, with_argument_check
+from sage_harness.vocabulary.faults import Faults
+from sage_harness.vocabulary.moment import NO_DELAY, Moment
+from sage_harness.vocabulary.node_name import NodeName, require_at_least_one_node
+from sage_harness.vocabulary.row import ScenarioRow
+from sage_harness.vocabulary.target import Target
+from sage_harness.waiting import format_for_message, scale_seconds, wait_until
+from sage_lab import Capability
+from sage_lab.faults import FaultKind, cluster_processes, heal_all
+from sage_lab.faults.agent import call_on_node
+from sage_lab.faults.on_node.process_faults import kill_own_processes
+from sage_results.recording.verdict import DeadlineError
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG, make_fault_tags
-from SageLibrary.waiting import format_for_message, scale_seconds, wait_until
 
 ZERO_DURATION = timedelta(seconds=0)
 NODE_STATE_TIMEOUT = timedelta(seconds=10)

@@ -7,15 +7,15 @@ from datetime import timedelta
 
 from robot.api.deco import keyword
 
+from sage_apps.workloads.driver import Driver, ProgramProgress, ProgramResult
 from sage_cli.data import find_data_path
+from sage_harness.context import Context
+from sage_harness.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
+from sage_harness.vocabulary.node_name import NodeName
+from sage_harness.waiting import NO_WAIT, await_value, choose_error_type, format_for_message, scale_seconds
 from sage_results.recording.verdict import DeadlineError
-from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.context import Context
-from SageLibrary.keywords.component import MAX_LOGGED_OUTPUT_LENGTH, Component
-from SageLibrary.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
+from SageLibrary.component import MAX_LOGGED_OUTPUT_LENGTH, Component
 from SageLibrary.tags import CHECK_TAG
-from SageLibrary.waiting import NO_WAIT, await_value, choose_error_type, format_for_message, scale_seconds
-from SageLibrary.work.driver import Driver, ProgramProgress, ProgramResult
 
 DRIVER_SCRIPTS_DIRECTORY = "resources/jobs"
 DRIVER_RUN_TIMEOUT_SECONDS = 90.0

@@ -9,19 +9,21 @@ from robot.api import TypeInfo, logger
 from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_apps.staging.leftovers import list_own_files
+from sage_apps.warm import warm_lab
+from sage_apps.warm.keeping import keep_cluster, leave_warm_lab
 from sage_cluster import SageError
+from sage_harness.context import Context
+from sage_harness.labs import keep_lab, lab_choice
+from sage_harness.settings import lean_ray
+from sage_harness.settings.odd_configuration import NO_RANDOMIZATION_SEED
+from sage_harness.steps.handover import can_take_over_cluster
+from sage_harness.vocabulary.node_name import NodeName
+from sage_harness.waiting import scale_seconds
 from sage_lab import Capability
 from sage_lab.model import list_topology_nodes
-from SageLibrary import keep_lab, lab_choice, lean_ray, warm_lab
-from SageLibrary.application.keeping import keep_cluster, leave_warm_lab
-from SageLibrary.application.leftovers import list_own_files
-from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.context import Context
-from SageLibrary.keywords.component import Component
-from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED
-from SageLibrary.steps.handover import can_take_over_cluster
+from SageLibrary.component import Component
 from SageLibrary.tags import make_fault_tags
-from SageLibrary.waiting import scale_seconds
 
 DEFAULT_WORKER_COUNT = 2
 TEARDOWN_LOCK_TIMEOUT = timedelta(minutes=1)

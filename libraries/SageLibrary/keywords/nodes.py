@@ -13,15 +13,15 @@ from typing import Literal
 from robot.api.deco import keyword
 
 from sage_cluster import ConfigManager
+from sage_harness.gaps import MANAGERS_GAP, GapError
+from sage_harness.ray_processes import list_own_processes
+from sage_harness.steps.drivers import NO_AUTH_ENVIRON
+from sage_harness.steps.processes import assert_node_is_clean
+from sage_harness.vocabulary.node_name import NodeName, require_at_least_one_node
+from sage_harness.waiting import assert_value_stays, format_for_message, wait_until
 from sage_lab.faults import cluster_processes
-from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
-from SageLibrary.gaps import MANAGERS_GAP, GapError
-from SageLibrary.keywords.component import Component
-from SageLibrary.ray_processes import list_own_processes
-from SageLibrary.steps.drivers import NO_AUTH_ENVIRON
-from SageLibrary.steps.processes import assert_node_is_clean
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG
-from SageLibrary.waiting import assert_value_stays, format_for_message, wait_until
 
 DEFAULT_NODE_CHECK_TIMEOUT = timedelta(seconds=30)
 RAY_START_TIMEOUT_SECONDS = 60.0

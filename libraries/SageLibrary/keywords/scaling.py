@@ -10,17 +10,17 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cli.waiting import Deadline
+from sage_harness.blame import make_operation_error
+from sage_harness.gaps import MANAGERS_GAP, GapError, WrittenSkip
+from sage_harness.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
+from sage_harness.ray_processes import list_own_processes
+from sage_harness.steps.members import configure_workers
+from sage_harness.vocabulary.node_name import require_at_least_one_node
+from sage_harness.vocabulary.spare import describe_missing_nodes
+from sage_harness.waiting import POLL_SECONDS, format_for_message, scale_seconds
 from sage_results.recording.verdict import DeadlineError, InconclusiveError
-from SageLibrary.arguments.node_name import require_at_least_one_node
-from SageLibrary.arguments.spare import describe_missing_nodes
-from SageLibrary.blame import make_operation_error
-from SageLibrary.gaps import MANAGERS_GAP, GapError, WrittenSkip
-from SageLibrary.keywords.component import Component
-from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
-from SageLibrary.ray_processes import list_own_processes
-from SageLibrary.steps.members import configure_workers
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG
-from SageLibrary.waiting import POLL_SECONDS, format_for_message, scale_seconds
 
 
 class ScalingKeywords(Component):

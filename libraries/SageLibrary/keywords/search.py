@@ -8,19 +8,19 @@ from typing import Any
 
 from robot.api.deco import keyword
 
-from SageLibrary.application.jobs.promise import ApplicationPromise, JobPromise
-from SageLibrary.application.jobs.survival import SubmittedJob
-from SageLibrary.application.search.faults import FaultSearch
-from SageLibrary.application.spec.service import validate_upgrade_argument
-from SageLibrary.arguments.checks import with_argument_check
-from SageLibrary.arguments.faults import NO_FAULT, Faults
-from SageLibrary.arguments.moment import NO_DELAY
-from SageLibrary.arguments.row import ScenarioRow
-from SageLibrary.arguments.target import Target
-from SageLibrary.keywords.component import Component
-from SageLibrary.stress.seed import choose_seed
+from sage_apps.jobs.promise import ApplicationPromise, JobPromise
+from sage_apps.jobs.survival import SubmittedJob
+from sage_apps.judge.promise import Promise
+from sage_apps.search.faults import FaultSearch
+from sage_apps.spec.service import validate_upgrade_argument
+from sage_harness.seed import choose_seed
+from sage_harness.vocabulary.checks import with_argument_check
+from sage_harness.vocabulary.faults import NO_FAULT, Faults
+from sage_harness.vocabulary.moment import NO_DELAY
+from sage_harness.vocabulary.row import ScenarioRow
+from sage_harness.vocabulary.target import Target
+from SageLibrary.component import Component
 from SageLibrary.tags import make_fault_tags
-from SageLibrary.work.promise import Promise
 
 UNSPECIFIED_FAULTS = Faults()
 

@@ -8,21 +8,21 @@ from typing import Any
 
 from robot.api.deco import keyword
 
-from SageLibrary.application.services.request_mix import RequestMix, check_rate
-from SageLibrary.application.services.survival import ServedApplication
-from SageLibrary.application.spec.secrets import check_environment
-from SageLibrary.application.spec.service import Service, validate_upgrade_argument
-from SageLibrary.application.spec.sources import parse_env_assignments
-from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
-from SageLibrary.arguments.faults import Faults
-from SageLibrary.arguments.http_call import HttpCall
-from SageLibrary.arguments.moment import NO_DELAY, Moment
-from SageLibrary.arguments.row import ScenarioRow
-from SageLibrary.arguments.target import Target
-from SageLibrary.context import Context
-from SageLibrary.keywords.component import Component
+from sage_apps.judge.promise import Promise
+from sage_apps.services.request_mix import RequestMix, check_rate
+from sage_apps.services.survival import ServedApplication
+from sage_apps.spec.secrets import check_environment
+from sage_apps.spec.service import Service, validate_upgrade_argument
+from sage_apps.spec.sources import parse_env_assignments
+from sage_harness.context import Context
+from sage_harness.vocabulary.checks import check_fault_arguments, with_argument_check
+from sage_harness.vocabulary.faults import Faults
+from sage_harness.vocabulary.http_call import HttpCall
+from sage_harness.vocabulary.moment import NO_DELAY, Moment
+from sage_harness.vocabulary.row import ScenarioRow
+from sage_harness.vocabulary.target import Target
+from SageLibrary.component import Component
 from SageLibrary.tags import make_fault_tags
-from SageLibrary.work.promise import Promise
 
 DEFAULT_REQUEST = HttpCall()
 SERVICE_START_TIMEOUT = timedelta(minutes=2)

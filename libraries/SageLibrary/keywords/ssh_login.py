@@ -8,9 +8,9 @@ import paramiko
 from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_harness.vocabulary.node_name import NodeName
 from sage_results.recording.verdict import InfraError
-from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.keywords.component import Component
+from SageLibrary.component import Component
 
 LOGIN_TIMEOUT_SECONDS = 10.0
 

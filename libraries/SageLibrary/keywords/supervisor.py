@@ -11,19 +11,19 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cluster.supervision.health import Health
-from SageLibrary.arguments.event import EventNode, check_event
-from SageLibrary.arguments.node_name import NodeName
-from SageLibrary.context import Context
-from SageLibrary.keywords.component import Component
-from SageLibrary.observers.operation_check import find_supervisor_pids
-from SageLibrary.steps.health import (
+from sage_harness.context import Context
+from sage_harness.observers.operation_check import find_supervisor_pids
+from sage_harness.steps.health import (
     HEALTHY_CLUSTER_TIMEOUT,
     await_healthy,
     read_states_from_supervisor,
     require_supervisor_pid,
 )
+from sage_harness.vocabulary.event import EventNode, check_event
+from sage_harness.vocabulary.node_name import NodeName
+from sage_harness.waiting import format_for_message, wait_for_value, wait_until
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG, make_fault_tags
-from SageLibrary.waiting import format_for_message, wait_for_value, wait_until
 
 JOURNAL_EVENT_TIMEOUT = timedelta(seconds=5)
 

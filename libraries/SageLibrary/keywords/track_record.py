@@ -13,11 +13,11 @@ from robot.api.deco import keyword
 
 from sage_cli.data import get_bundled_path
 from sage_cluster import ConfigManager
+from sage_harness.labs.lab_choice import build_lab
 from sage_lab import Lab, Topology
 from sage_lab.state import default_name
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.keywords.component import Component
-from SageLibrary.lab_choice import build_lab
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG
 
 REPRO_SCRIPTS_DIRECTORY = get_bundled_path("resources/track-record")

@@ -6,18 +6,18 @@ from datetime import timedelta
 
 from robot.api.deco import keyword
 
-from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
-from SageLibrary.arguments.faults import Faults
-from SageLibrary.arguments.moment import NO_DELAY, Moment
-from SageLibrary.arguments.row import ScenarioRow
-from SageLibrary.arguments.target import Target
-from SageLibrary.arguments.workload import Workload
-from SageLibrary.context import Context
-from SageLibrary.keywords.component import Component
-from SageLibrary.steps.faults import skip_if_any_fault_unsupported
-from SageLibrary.steps.work import WorkloadRunner
+from sage_apps.judge.promise import Promise
+from sage_apps.workloads.runner import WorkloadRunner
+from sage_harness.context import Context
+from sage_harness.steps.faults import skip_if_any_fault_unsupported
+from sage_harness.vocabulary.checks import check_fault_arguments, with_argument_check
+from sage_harness.vocabulary.faults import Faults
+from sage_harness.vocabulary.moment import NO_DELAY, Moment
+from sage_harness.vocabulary.row import ScenarioRow
+from sage_harness.vocabulary.target import Target
+from sage_harness.vocabulary.workload import Workload
+from SageLibrary.component import Component
 from SageLibrary.tags import CHECK_TAG, make_fault_tags
-from SageLibrary.work.promise import Promise
 
 
 class WorkloadKeywords(Component):

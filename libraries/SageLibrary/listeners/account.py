@@ -10,15 +10,15 @@ from robot.libraries.BuiltIn import BuiltIn
 from robot.utils import ErrorDetails
 
 from sage_cluster import OperationResult
+from sage_harness.blame import make_operation_error, reclassify_if_lab_failed
+from sage_harness.vocabulary.checks import KeywordCall, find_keyword_call
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.arguments.checks import KeywordCall, find_keyword_call
-from SageLibrary.blame import make_operation_error, reclassify_if_lab_failed
-from SageLibrary.listeners.checker.dry_run_places import format_location
-from SageLibrary.listeners.checker.empty_checks import RESULT_CHECKS, returns_result
-from SageLibrary.localisation import localize_error
+from SageLibrary.checker.dry_run_places import format_location
+from SageLibrary.checker.empty_checks import RESULT_CHECKS, returns_result
+from SageLibrary.translation.localisation import localize_error
 
 if TYPE_CHECKING:
-    from SageLibrary.context import Context
+    from sage_harness.context import Context
 
 RETURNING_RUNNERS = {"Run Keyword", "Run Keyword If", "Wait Until Keyword Succeeds"}
 """The keywords of Robot that return the value of the keyword that they run."""

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from robot import result, running
 
 if TYPE_CHECKING:
-    from SageLibrary.context import Context
+    from sage_harness.context import Context
 
 
 class CleanupListener:

@@ -10,8 +10,8 @@ from robot import running
 from robot.libraries.BuiltIn import BuiltIn
 from robot.utils import normalize
 
+from sage_harness.invocation import CONFIGURATION_VARIABLE, SEED_VARIABLE
 from sage_results.recording.invocation import mask_secret
-from SageLibrary.invocation import CONFIGURATION_VARIABLE, SEED_VARIABLE
 
 _VARIABLES_OF_THE_RUN = (CONFIGURATION_VARIABLE, SEED_VARIABLE, "MANAGERS", "REQUIREMENT_LIST", "OPTIONS")
 """These may differ between the runs of one test. The report names the seeds and the managers."""

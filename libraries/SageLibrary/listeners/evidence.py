@@ -14,6 +14,13 @@ from robot import result, running
 from robot.api import logger
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_harness.invocation import describe_invocation
+from sage_harness.observers.evidence import (
+    EventLogPaths,
+    collect,
+    copy_config_and_supervisor_log,
+    copy_event_logs,
+)
 from sage_lab import Lab
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY
 from sage_results.recording.invocation import Invocation
@@ -28,19 +35,12 @@ from sage_results.report.failures import RAY_LOGS_FILE_NAME, get_evidence_path, 
 from sage_results.report.lanes import render_timeline
 from sage_results.report.moments import LogMessage, read_evidence_log_messages
 from sage_results.report.page import REPORT_FILE_NAME as RUN_PAGE
-from SageLibrary.invocation import describe_invocation
 from SageLibrary.listeners.definition import SuiteDefinition
 from SageLibrary.listeners.failure_moment import FailureMomentListener
 from SageLibrary.listeners.recorder import RunRecorder
-from SageLibrary.observers.evidence import (
-    EventLogPaths,
-    collect,
-    copy_config_and_supervisor_log,
-    copy_event_logs,
-)
 
 if TYPE_CHECKING:
-    from SageLibrary.context import Context
+    from sage_harness.context import Context
 
 
 class EvidenceListener:

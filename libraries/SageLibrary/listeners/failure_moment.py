@@ -14,14 +14,14 @@ from robot import result, running
 from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import SageError
+from sage_harness.observers.evidence import MAX_EVIDENCE_FILE_BYTES, collect, list_evidence_files
+from sage_harness.observers.masked_configuration import MaskedConfiguration
 from sage_lab import Capability, LabError
 from sage_results.report.failures import CONSOLE_FILE_NAME, JOURNAL_FILE_NAME, RAY_LOGS_FILE_NAME
-from SageLibrary.listeners.handled_failures import is_failure_handled
-from SageLibrary.observers.evidence import MAX_EVIDENCE_FILE_BYTES, collect, list_evidence_files
-from SageLibrary.observers.masked_configuration import MaskedConfiguration
+from SageLibrary.checker.handled_failures import is_failure_handled
 
 if TYPE_CHECKING:
-    from SageLibrary.context import Context
+    from sage_harness.context import Context
 
 
 class FailureMomentListener:

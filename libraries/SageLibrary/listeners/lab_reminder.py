@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from robot.api import logger
 
-from SageLibrary.context import Context
-from SageLibrary.keep_lab import format_lab_removal_command
+from sage_harness.context import Context
+from sage_harness.labs.keep_lab import format_lab_removal_command
 
 
 class LabRemovalReminder:

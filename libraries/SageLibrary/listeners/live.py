@@ -13,7 +13,7 @@ from sage_lab.state import write_json_atomically
 from sage_results.recording.events import PROGRESS_FILE_NAME
 
 if TYPE_CHECKING:
-    from SageLibrary.context import Context
+    from sage_harness.context import Context
 
 
 class ProgressFileListener:

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING
 
 from sage_cluster import ClusterStatus, OperationResult
 from sage_cluster.coordination.membership import Membership
-from SageLibrary.observers.operation_check import (
+from sage_harness.observers.operation_check import (
     find_journal_mismatches,
     find_local_state_mismatches,
     find_node_mismatches,
     find_status_mismatches,
 )
-from SageLibrary.observers.process_table import RayStateByNode
+from sage_harness.observers.process_table import RayStateByNode
 
 if TYPE_CHECKING:
-    from SageLibrary.context import Context
+    from sage_harness.context import Context
 
 MAX_JOURNAL_EVENTS_TO_READ = 400
 EXTERNAL_CHANGE_EVENT_KINDS = {"decided", "repairing", "repaired", "simulated failure"}

@@ -11,8 +11,8 @@ from robot import running
 from robot.api import logger
 from robot.model import BodyItem  # type: ignore[import-untyped]  # it has no type hints
 
-from SageLibrary import keep_lab
-from SageLibrary.context import Context
+from sage_harness.context import Context
+from sage_harness.labs import keep_lab
 
 
 class PauseListener:

@@ -12,6 +12,9 @@ from typing import TypedDict
 from robot import result
 from typing_extensions import Unpack
 
+from sage_harness.managers.identity import describe_managers
+from sage_harness.observers.evidence import EventLogPaths
+from sage_harness.observers.timeline import Timeline
 from sage_results.recording.about import collect_run_metadata
 from sage_results.recording.files import replace_text
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
@@ -32,9 +35,6 @@ from sage_results.report.merged import (
 )
 from sage_results.report.outputs import PARALLEL_RESULTS_NAME
 from sage_results.report.page import REPORT_FILE_NAME, render_report, save_run_and_write_report
-from SageLibrary.managers.identity import describe_managers
-from SageLibrary.observers.evidence import EventLogPaths
-from SageLibrary.observers.timeline import Timeline
 
 
 class OptionalTestFields(TypedDict, total=False):

@@ -11,9 +11,9 @@ from robot.libraries.BuiltIn import BuiltIn
 from robot.output import LOGGER  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_cli.data import get_bundled_path
+from sage_harness.invocation import build_unfiltered_suite
 from sage_results.recording.requirements import Requirement
 from sage_results.recording.selection import Selector
-from SageLibrary.invocation import build_unfiltered_suite
 from SageLibrary.listeners.recorder import RunRecorder
 from SageLibrary.requirement_list import Entry, read_requirement_list
 

@@ -7,9 +7,9 @@ import os
 from robot import result, running
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_harness.redaction import redact
 from sage_results.recording.metadata import add_row_not_run
 from sage_results.recording.rows import format_row_label
-from SageLibrary.redaction import redact
 
 
 class RowsNotRunListener:

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Protocol
 
 from robot import running
 
-from SageLibrary.observers.masked_configuration import MaskedConfiguration
-from SageLibrary.redaction import redact, register_secret
+from sage_harness.observers.masked_configuration import MaskedConfiguration
+from sage_harness.redaction import redact, register_secret
 
 if TYPE_CHECKING:
-    from SageLibrary.context import Context
+    from sage_harness.context import Context
 
 
 class _HasMessage(Protocol):

@@ -9,10 +9,10 @@ from robot.libraries.BuiltIn import BuiltIn
 from robot.libraries.DateTime import convert_time
 
 from sage_cli.chinese_words import translate_units
-from SageLibrary.waiting import scale_seconds
+from sage_harness.waiting import scale_seconds
 
 if TYPE_CHECKING:
-    from SageLibrary.context import Context
+    from sage_harness.context import Context
 
 WAIT_UNTIL_SUCCEEDS_KEYWORD = "BuiltIn.Wait Until Keyword Succeeds"
 

@@ -14,19 +14,19 @@ from robot import result, running
 from robot.libraries.BuiltIn import BuiltIn
 from robot.utils import ErrorDetails
 
+from sage_harness.blame import reclassify_if_lab_failed
 from sage_lab import Lab
 from sage_lab.faults import Origin
 from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
 from sage_results.recording.row_result import RowResult, write_rows
 from sage_results.recording.rows import add_row_labels, format_row_label
 from sage_results.recording.verdict import DeadlineError, InconclusiveError, InfraError, Outcome, determine_test_outcome
-from SageLibrary.blame import reclassify_if_lab_failed
 from SageLibrary.listeners.account import AccountListener
 from SageLibrary.listeners.operations import OperationVerifier
 from SageLibrary.tags import CHECK_TAG, INJECTS_FAULT_TAG, OPERATION_TAG
 
 if TYPE_CHECKING:
-    from SageLibrary.context import Context
+    from sage_harness.context import Context
 
 ROBOT_TIMEOUT_MESSAGE_PATTERN = re.compile(
     r"(Setup failed:\s*)?"

@@ -11,6 +11,8 @@ from robot.libraries.BuiltIn import BuiltIn
 from robot.output import LOGGER  # type: ignore[import-untyped]  # it has no type hints
 from robot.output.listeners import ListenerFacade  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_harness.context import Context
+from sage_harness.invocation import find_rerun_output
 from sage_results.recording.accounting import (
     REST_OF_RUN_NAME,
     ROBOT_ERRORS_NAME,
@@ -22,8 +24,6 @@ from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN
 from sage_results.report import baseline
 from sage_results.report.outputs import is_output_complete
 from sage_results.report.partial import PartialOutput
-from SageLibrary.context import Context
-from SageLibrary.invocation import find_rerun_output
 from SageLibrary.listeners.recorder import RunRecorder
 
 REPORT_BUDGET_SECONDS, REPORT_BUDGET_FRACTION = 1.0, 0.01

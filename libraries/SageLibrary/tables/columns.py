@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from sage_cli.chinese_words import translate_name
+from sage_harness.spreadsheets.table_file import Table
+from sage_harness.vocabulary.choices import format_suggestion, normalise_name
 from sage_lab.faults import catalogue
-from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
-from SageLibrary.table_file import Table
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from robot.api.interfaces import Parser, TestDefaults
 from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 from robot.utils import escape
 
-from SageLibrary.table_file import TABLE_SUFFIXES
+from sage_harness.spreadsheets.table_file import TABLE_SUFFIXES
 from SageLibrary.tables.rows import read_fault_table
 
 TEST_TIMEOUT_SECONDS = 600

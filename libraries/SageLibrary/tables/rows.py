@@ -10,19 +10,19 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TypeVar
 
+from sage_apps.judge.promise import Promise
 from sage_cli.chinese_words import translate_name
-from SageLibrary.arguments.command import check_command
-from SageLibrary.arguments.faults import PSEUDO_FAULT_NAMES, Faults, group_options_by_fault
-from SageLibrary.arguments.moment import Moment
-from SageLibrary.arguments.shell_words import split_shell_words
-from SageLibrary.arguments.target import Target
-from SageLibrary.arguments.times import parse_timedelta
-from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
-from SageLibrary.arguments.workload import Workload
-from SageLibrary.table_file import Table, read_table
+from sage_harness.spreadsheets.table_file import Table, read_table
+from sage_harness.vocabulary.choices import format_suggestion, normalise_name
+from sage_harness.vocabulary.command import check_command
+from sage_harness.vocabulary.faults import PSEUDO_FAULT_NAMES, Faults, group_options_by_fault
+from sage_harness.vocabulary.moment import Moment
+from sage_harness.vocabulary.shell_words import split_shell_words
+from sage_harness.vocabulary.target import Target
+from sage_harness.vocabulary.times import parse_timedelta
+from sage_harness.vocabulary.workload import Workload
 from SageLibrary.tables.columns import COLUMNS_OF_ANY_ROW, EXPECTATIONS, find_option, index_columns, name_column
 from SageLibrary.translation import readers
-from SageLibrary.work.promise import Promise
 
 ValueT = TypeVar("ValueT")
 _CLOCK_TIME_PATTERN = re.compile(r"\d+:\d\d:00")

@@ -10,27 +10,13 @@ from enum import Enum
 from functools import wraps
 from typing import TypeVar
 
-from sage_cli.characters import to_half_width
-from sage_cli.chinese_words import has_chinese, translate_prefix, translate_units
-from sage_lab.faults import FaultKind
-from sage_lab.faults.targets import split_at_plus
-from SageLibrary.application.jobs.promise import (
+from sage_apps.jobs.promise import (
     FINISH_WITHIN_PHRASE,
     SAME_OUTPUT_PHRASE,
     ApplicationPromise,
     JobPromise,
 )
-from SageLibrary.arguments import times
-from SageLibrary.arguments.event import WORK_NODE, EventNode
-from SageLibrary.arguments.faults import PSEUDO_FAULT_NAMES, Faults
-from SageLibrary.arguments.metric import Comparison
-from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX, Moment
-from SageLibrary.arguments.node_name import Host, NodeName, list_node_names
-from SageLibrary.arguments.target import AND, Target
-from SageLibrary.arguments.vocabulary import MAX_LISTED_VALUES, format_enum_member, normalise_name
-from SageLibrary.arguments.workload import Workload
-from SageLibrary.translation.words import load_translations
-from SageLibrary.work.promise import (
+from sage_apps.judge.promise import (
     CHECK_BY_PROMISE_PHRASE,
     MAX_ANSWER_TIME_PHRASE,
     MAX_LATENCY_PHRASE,
@@ -39,7 +25,21 @@ from SageLibrary.work.promise import (
     REPLICA_RECOVERY_PHRASE,
     Promise,
 )
-from SageLibrary.work.streams import FIRST_TOKEN_PHRASE, TOKEN_GAP_PHRASE
+from sage_apps.judge.streams import FIRST_TOKEN_PHRASE, TOKEN_GAP_PHRASE
+from sage_cli.characters import to_half_width
+from sage_cli.chinese_words import has_chinese, translate_prefix, translate_units
+from sage_harness.vocabulary import times
+from sage_harness.vocabulary.choices import MAX_LISTED_VALUES, format_enum_member, normalise_name
+from sage_harness.vocabulary.event import WORK_NODE, EventNode
+from sage_harness.vocabulary.faults import PSEUDO_FAULT_NAMES, Faults
+from sage_harness.vocabulary.metric import Comparison
+from sage_harness.vocabulary.moment import LOG_TRIGGER_PREFIX, Moment
+from sage_harness.vocabulary.node_name import Host, NodeName, list_node_names
+from sage_harness.vocabulary.target import AND, Target
+from sage_harness.vocabulary.workload import Workload
+from sage_lab.faults import FaultKind
+from sage_lab.faults.targets import split_at_plus
+from SageLibrary.translation.words import load_translations
 
 EnumT = TypeVar("EnumT", bound=Enum)
 ValueT = TypeVar("ValueT")

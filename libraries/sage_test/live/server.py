@@ -15,11 +15,11 @@ import click
 
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
+from sage_harness.observers.dashboard import connect_to_dashboard
 from sage_lab import Lab, LabError
 from sage_results.report.frame import render_template
 from sage_test.live.forward import CONNECT_TIMEOUT_SECONDS, PortForwarder
 from sage_test.live.snapshot import LabStatusCollector
-from SageLibrary.observers.dashboard import connect_to_dashboard
 
 CONTENT_SECURITY_POLICY = (
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:"

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from SageLibrary.application.spec.script import Script
+from sage_apps.spec.script import Script
 
 MAX_DEPTH = 4
 MAX_READ_BYTES = 200_000

@@ -38,7 +38,7 @@ def lab_topology() -> Topology:
     The environment variable SAGE_LAB_TOPOLOGY selects the topology. The default is a head, two workers, and a spare
     node named ``new-worker``.
     """
-    from SageLibrary.lab_choice import choose_topology
+    from sage_harness.labs.lab_choice import choose_topology
 
     return choose_topology(workers=2)
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+from sage_harness.observers.evidence import collect, copy_config_and_supervisor_log, copy_event_logs
 from sage_lab import Lab
 from sage_results.report.failures import EVIDENCE_PAGE_NAME, get_evidence_path, write_evidence_page
-from SageLibrary.observers.evidence import collect, copy_config_and_supervisor_log, copy_event_logs
 
 
 def save_evidence(lab: Lab, results_directory: Path, test_id: str, start_time: float) -> str:

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from sage_cluster import ClusterManager, ConfigManager, OperationResult
+from sage_harness.labs.lab_recovery import ConfigBackup
 from sage_lab import Lab
-from SageLibrary.lab_recovery import ConfigBackup
 
 ONGOING_REPAIR_WAIT_SECONDS = 120.0
 """The maximum time that a fixture waits for an ongoing cluster repair to finish."""

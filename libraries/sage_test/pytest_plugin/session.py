@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from sage_cluster import ConfigManager
+from sage_harness.labs import keep_lab, lab_choice
 from sage_lab import Lab, Topology
 from sage_test.pytest_plugin.managers import ONGOING_REPAIR_WAIT_SECONDS, assert_success, open_cluster_manager
-from SageLibrary import keep_lab, lab_choice
 
 
 @contextmanager

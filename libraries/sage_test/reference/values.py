@@ -5,28 +5,28 @@ from __future__ import annotations
 import ast
 from dataclasses import dataclass
 
-from sage_cluster import NodeState
-from sage_cluster.supervision.health import Health
-from sage_lab.faults.catalogue import catalogue
-from sage_lab.faults.kinds import Kind, Option
-from sage_test.reference.arguments import ARGUMENT_DESCRIPTIONS
-from SageLibrary.application.jobs.promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT_PHRASE
-from SageLibrary.arguments import times
-from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
-from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX
-from SageLibrary.arguments.target import ACTOR, DEPENDENCY_TARGET_PREFIX, LABEL, REPLICA_OF
-from SageLibrary.arguments.vocabulary import format_enum_member, normalise_name
-from SageLibrary.arguments.workload import Workload, list_workload_names
-from SageLibrary.keywords.connection import SshProblem
-from SageLibrary.translation.words import load_translations
-from SageLibrary.work.promise import (
+from sage_apps.jobs.promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT_PHRASE
+from sage_apps.judge.promise import (
     MAX_ANSWER_TIME_PHRASE,
     MAX_LATENCY_PHRASE,
     MAX_STALL_PHRASE,
     MIN_ANSWERED_PERCENT_PHRASE,
     REPLICA_RECOVERY_PHRASE,
 )
-from SageLibrary.work.streams import FIRST_TOKEN_PHRASE, TOKEN_GAP_PHRASE
+from sage_apps.judge.streams import FIRST_TOKEN_PHRASE, TOKEN_GAP_PHRASE
+from sage_cluster import NodeState
+from sage_cluster.supervision.health import Health
+from sage_harness.vocabulary import times
+from sage_harness.vocabulary.choices import format_enum_member, normalise_name
+from sage_harness.vocabulary.faults import NO_FAULT, ROLLING_RESTART
+from sage_harness.vocabulary.moment import LOG_TRIGGER_PREFIX
+from sage_harness.vocabulary.target import ACTOR, DEPENDENCY_TARGET_PREFIX, LABEL, REPLICA_OF
+from sage_harness.vocabulary.workload import Workload, list_workload_names
+from sage_lab.faults.catalogue import catalogue
+from sage_lab.faults.kinds import Kind, Option
+from sage_test.reference.arguments import ARGUMENT_DESCRIPTIONS
+from SageLibrary.selftest.keywords.connection import SshProblem
+from SageLibrary.translation.words import load_translations
 
 TARGET_DESCRIPTIONS = {
     "the head": "The head node.",

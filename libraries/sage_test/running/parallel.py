@@ -8,11 +8,11 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from sage_harness.labs import keep_lab
+from sage_harness.labs.lab_choice import PARALLEL_LABS_VARIABLE
+from sage_harness.labs.lab_claim import claim_free_lab_name, number_lab_name, try_claim
 from sage_lab import default_name, sweep
 from sage_test.running.robot_process import run_robot
-from SageLibrary import keep_lab
-from SageLibrary.lab_choice import PARALLEL_LABS_VARIABLE
-from SageLibrary.lab_claim import claim_free_lab_name, number_lab_name, try_claim
 
 PABOT_SUITE_CACHE_PATH = Path(".pabotsuitenames")
 

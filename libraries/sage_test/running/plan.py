@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import json
 import textwrap
-from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from robot import result, running
-from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
-from robot.libraries.BuiltIn import BuiltIn
+from robot import result
 
-from sage_lab.faults import FaultKind
-from sage_test.running.dry_run_messages import MessagePrinter
+from sage_harness.vocabulary.node_name import is_valid_node_name
+from sage_harness.vocabulary.target import AND, WORDS
+from sage_harness.vocabulary.workload import list_workload_names
 from sage_test.running.durations import (
     DurationEstimate,
     DurationsByTest,
@@ -24,16 +22,10 @@ from sage_test.running.durations import (
 )
 from sage_test.running.robot_options import build_suite, make_robot_options, make_table_options
 from sage_test.running.rows import make_row_and_repeat_options
-from SageLibrary.arguments.faults import ROLLING_RESTART
-from SageLibrary.arguments.node_name import is_valid_node_name
-from SageLibrary.arguments.target import AND, WORDS
-from SageLibrary.arguments.vocabulary import normalise_name
-from SageLibrary.arguments.workload import list_workload_names
-from SageLibrary.listeners.checker.dry_run_characters import find_character_errors
-from SageLibrary.listeners.checker.dry_run_places import format_location
-from SageLibrary.tags import extract_fault_names
-
-FAULT_NAMES = {ROLLING_RESTART, *(kind.value for kind in FaultKind)}
+from SageLibrary.checker.dry_run_characters import find_character_errors
+from SageLibrary.checker.dry_run_messages import MessagePrinter
+from SageLibrary.checker.dry_run_places import format_location
+from SageLibrary.checker.dry_run_plan import FAULT_NAMES, ArgumentCollector, normalize_case_and_spaces
 
 
 @dataclass(frozen=True)
@@ -74,7 +66,7 @@ def plan_tests(
     options = make_robot_options(variable=variables, include=include, exclude=exclude, test=tests)
     options += make_table_options(paths)
     suite, settings = build_suite([*files, *make_row_and_repeat_options(tests), *options, *map(str, paths)])
-    argument_collector = _ArgumentCollector()
+    argument_collector = ArgumentCollector()
     listeners: list[object] = [argument_collector]
     if printer:
         printer.mark_suites_parsed()
@@ -92,66 +84,11 @@ def list_character_problems(paths: Sequence[str | Path]) -> list[str]:
     return [f"{format_location(file, line)}: {cause}" for file, line, cause in find_character_errors(map(Path, paths))]
 
 
-class _ArgumentCollector:
-    """A Robot listener that records the arguments of each test's keyword calls.
-
-    It also records any faults that are declared in the tags of the called keywords.
-    """
-
-    ROBOT_LISTENER_API_VERSION = 3
-
-    def __init__(self) -> None:
-        self.arguments_by_test: dict[str, list[str]] = defaultdict(list)
-        self.declared_faults_by_test: dict[str, list[str]] = defaultdict(list)
-        self.fault_workload_pairs: dict[str, list[tuple[str, str]]] = defaultdict(list)
-        self._workload_names = list_workload_names()
-        self._current_test = ""  # setups and teardowns of suites belong to no test
-
-    def start_test(self, data: running.TestCase, _: result.TestCase) -> None:
-        self._current_test = data.full_name
-
-    def end_test(self, data: running.TestCase, _: result.TestCase) -> None:
-        del data
-        self._current_test = ""
-
-    def start_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
-        self.declared_faults_by_test[self._current_test] += extract_fault_names(keyword.tags)
-        self._record_keyword_arguments(data)
-
-    def start_user_keyword(self, data: running.Keyword, _: running.UserKeyword, __: result.Keyword) -> None:
-        self._record_keyword_arguments(data)
-
-    def _record_keyword_arguments(self, keyword_call: running.Keyword) -> None:
-        argument_values: list[str] = []
-        for argument in keyword_call.args:
-            try:
-                value = BuiltIn().replace_variables(str(getattr(argument, "value", argument)))  # DataDriver's too
-            except DataError:  # the variable has a value only in a real run
-                continue
-            argument_values += map(str, value) if isinstance(value, list) else [str(value)]
-        self.arguments_by_test[self._current_test] += argument_values
-        workload_names = [
-            workload_name
-            for text in argument_values
-            for workload_name in map(normalise_name, text.split(","))
-            if workload_name in self._workload_names
-        ]
-        faults = [
-            fault
-            for cell in argument_values
-            for fault in map(_normalize_case_and_spaces, cell.split(AND))
-            if fault in FAULT_NAMES
-        ]
-        self.fault_workload_pairs[self._current_test] += [
-            (fault, workload_name) for fault in faults for workload_name in workload_names
-        ]
-
-
 def _make_planned_test(
-    test: result.TestCase, argument_collector: _ArgumentCollector, durations: DurationsByTest
+    test: result.TestCase, argument_collector: ArgumentCollector, durations: DurationsByTest
 ) -> PlannedTest:
     argument_values = dict.fromkeys(
-        _normalize_case_and_spaces(part)
+        normalize_case_and_spaces(part)
         for cell in argument_collector.arguments_by_test[test.full_name]
         for part in cell.split(AND)
     )
@@ -173,11 +110,6 @@ def _make_planned_test(
         "" if test.passed or test.skipped else test.message,
         tuple(dict.fromkeys(argument_collector.fault_workload_pairs[test.full_name])),
     )
-
-
-def _normalize_case_and_spaces(text: str) -> str:
-    """Convert text to lowercase and collapse whitespace. Hyphens are kept, because fault and target names use them."""
-    return " ".join(text.lower().split())
 
 
 def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:

@@ -37,8 +37,8 @@ from sage_test.running.durations import (
 )
 
 if TYPE_CHECKING:
+    from sage_harness.observers.timeline import Timeline
     from SageLibrary.library import SageLibrary
-    from SageLibrary.observers.timeline import Timeline
 
 STATUS_REFRESHES_PER_SECOND = 2
 MAX_TEST_MESSAGE_LINES = 12

@@ -12,7 +12,7 @@ from robot.output import LOGGER  # type: ignore[import-untyped]  # it has no typ
 from robot.run import RobotFramework  # type: ignore[import-untyped]  # it has no type hints
 from robot.running import TestSuite, TestSuiteBuilder  # type: ignore[import-untyped]  # it has no type hints
 
-from SageLibrary.table_file import TABLE_SUFFIXES
+from sage_harness.spreadsheets.table_file import TABLE_SUFFIXES
 
 DRY_RUN_OPTIONS = {"dryrun": True, "console": "none", "exitonfailure": False, "exitonerror": False}
 OPTIONS_WITH_EFFECTS = ("output", "log", "report", "xunit", "debugfile", "listener", "quiet", "dotted")

@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_harness.labs.keep_lab import should_pause_on_failure
 from sage_results.recording.accounting import (
     ENTRY_NAMES,
     REST_OF_RUN_NAME,
@@ -32,7 +33,6 @@ from sage_test.running.attempts import OLD_RESULTS_DIRECTORY_NAME, has_begun, sa
 from sage_test.running.parallel import run_suites_in_parallel
 from sage_test.running.robot_options import make_table_options
 from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
-from SageLibrary.keep_lab import should_pause_on_failure
 
 
 def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], process_count: int = 1) -> int:

@@ -9,13 +9,13 @@ from dataclasses import dataclass, field
 from itertools import cycle, islice
 from typing import Any
 
+from sage_apps.observers.advice import KEEPALIVE_ENV_VAR, RAY_DEFAULT_KEEPALIVE_MS
+from sage_apps.spec.kuberay.groups import NodeGroup
+from sage_apps.spec.kuberay.manifest import Manifest
+from sage_apps.spec.kuberay.variables import RAY_SERVICE_TIMEOUTS
 from sage_cli.sizes import parse_size
 from sage_cluster.config import schema
-from SageLibrary.application.advice import KEEPALIVE_ENV_VAR, RAY_DEFAULT_KEEPALIVE_MS
-from SageLibrary.application.spec.kuberay.groups import NodeGroup
-from SageLibrary.application.spec.kuberay.manifest import Manifest
-from SageLibrary.application.spec.kuberay.variables import RAY_SERVICE_TIMEOUTS
-from SageLibrary.arguments.cell import escape_robot_cell
+from sage_harness.vocabulary.cell import escape_robot_cell
 
 FAST_KEEPALIVE_MS_TEXT = str(1000 * schema.FAST_KEEPALIVE_SECONDS)
 TRIAL_OBJECT_STORE_BYTES = 400_000_000

@@ -10,16 +10,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from sage_apps.spec.job import Job
+from sage_apps.spec.kuberay.documents import RAY_JOB
+from sage_apps.spec.kuberay.job_code import find_script
+from sage_apps.spec.kuberay.manifest import read_manifest
+from sage_apps.spec.script import Script
+from sage_apps.spec.service import Service, is_config_or_import_path, resolve_module_path
+from sage_apps.spec.sources import CONFIG_SUFFIXES, locate_working_directory, resolve_requirements
+from sage_apps.spec.versions import read_declared_requirements
 from sage_cli import DISTRIBUTION
-from SageLibrary.application.spec.job import Job
-from SageLibrary.application.spec.kuberay.documents import RAY_JOB
-from SageLibrary.application.spec.kuberay.job_code import find_script
-from SageLibrary.application.spec.kuberay.manifest import read_manifest
-from SageLibrary.application.spec.script import Script
-from SageLibrary.application.spec.service import Service, is_config_or_import_path, resolve_module_path
-from SageLibrary.application.spec.sources import CONFIG_SUFFIXES, locate_working_directory, resolve_requirements
-from SageLibrary.application.spec.versions import read_declared_requirements
-from SageLibrary.arguments.paths import locate_path
+from sage_harness.vocabulary.paths import locate_path
 
 DEPENDENCY_FILE_NAMES = ("uv.lock", "poetry.lock", "pylock.toml", "pyproject.toml", "requirements.txt")
 PACKAGE_BY_IMPORT_NAME = {

@@ -11,15 +11,15 @@ from importlib.metadata import version
 from packaging.specifiers import SpecifierSet
 from packaging.version import Version
 
-from sage_test.trial.cluster import ClusterOptions
-from SageLibrary.application.spec.kuberay.manifest import Manifest
-from SageLibrary.application.spec.versions import (
+from sage_apps.spec.kuberay.manifest import Manifest
+from sage_apps.spec.versions import (
     LAB_RAY_VERSION_ENV_VAR,
     find_required_ray_release,
     get_allowed_ray_versions,
     get_supported_ray_versions,
     read_declared_requirements,
 )
+from sage_test.trial.cluster import ClusterOptions
 
 FIRST_RELEASE_WITH_GCS_STORAGE = "2.60.0"
 """The oldest release on which ``recovery.keep_workers`` is known to work."""

@@ -8,6 +8,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Self
 
+from sage_apps.judge.writes import LOSE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE, WRITE_PROMISE_PHRASES
+from sage_apps.services.request_mix import RequestMix
+from sage_apps.spec.job import Job
+from sage_apps.spec.secrets import Secrets, refuse_literal_secrets, refuse_secret_in
+from sage_apps.spec.service import Service
+from sage_harness.vocabulary.choices import normalise_name
+from sage_harness.vocabulary.faults import Faults
+from sage_harness.vocabulary.target import Target
 from sage_test.trial.cluster import ClusterOptions, TrialCluster, plan_cluster
 from sage_test.trial.discovery import Application, discover_application
 from sage_test.trial.release import choose_release
@@ -21,14 +29,6 @@ from sage_test.trial.rows import (
 )
 from sage_test.trial.search import RandomFaultSearch
 from sage_test.trial.suite import render_trial_suite
-from SageLibrary.application.services.request_mix import RequestMix
-from SageLibrary.application.spec.job import Job
-from SageLibrary.application.spec.secrets import Secrets, refuse_literal_secrets, refuse_secret_in
-from SageLibrary.application.spec.service import Service
-from SageLibrary.arguments.faults import Faults
-from SageLibrary.arguments.target import Target
-from SageLibrary.arguments.vocabulary import normalise_name
-from SageLibrary.work.writes import LOSE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE, WRITE_PROMISE_PHRASES
 
 
 @dataclass(frozen=True)

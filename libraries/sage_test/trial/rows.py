@@ -9,11 +9,11 @@ from functools import cache
 from robot import running
 
 from sage_cli.data import get_bundled_path
+from sage_harness.vocabulary.cell import escape_robot_cell
+from sage_harness.vocabulary.faults import NO_FAULT, Faults, get_traits
+from sage_harness.vocabulary.moment import Moment
+from sage_harness.vocabulary.target import DEPENDENCY_TARGET_PREFIX, EACH_COMPONENT, Target
 from sage_lab.faults import FaultKind, Place, kind_of
-from SageLibrary.arguments.cell import escape_robot_cell
-from SageLibrary.arguments.faults import NO_FAULT, Faults, get_traits
-from SageLibrary.arguments.moment import Moment
-from SageLibrary.arguments.target import DEPENDENCY_TARGET_PREFIX, EACH_COMPONENT, Target
 
 DEFAULT_SERVICE_GUARANTEES = ("answer at least 95 %", "stall at most 5 s")
 DEFAULT_FAULTS_PER_DEPENDENCY = ("dependency killed", "power cut", "frozen", "isolated")

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import click
 
+from sage_apps.search.faults import SEARCH_RESULT_FILE_NAME
 from sage_cli.sudo import format_command
+from sage_harness.vocabulary.cell import escape_robot_cell
+from sage_harness.vocabulary.target import AND
 from sage_test.trial.rows import format_named_arguments
-from SageLibrary.application.search.faults import SEARCH_RESULT_FILE_NAME
-from SageLibrary.arguments.cell import escape_robot_cell
-from SageLibrary.arguments.target import AND
 
 REPRODUCER_FILE_NAME = "found.robot"
 

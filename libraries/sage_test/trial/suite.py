@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from sage_harness.gaps import make_gap_tag
+from sage_harness.vocabulary.cell import escape_robot_cell
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, DIFFERENCES_METADATA_KEY
 from sage_test.trial.cluster import TrialCluster
-from SageLibrary.arguments.cell import escape_robot_cell
-from SageLibrary.gaps import make_gap_tag
 
 ROBOT_CELL_SEPARATOR = "    "
 

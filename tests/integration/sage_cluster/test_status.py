@@ -13,8 +13,8 @@ import pytest
 
 from sage_cluster import ClusterManager, NodeState
 from sage_cluster.errors import ClusterBusyError
+from sage_harness.observers.ray_watch import query_nodes
 from sage_lab import Lab
-from SageLibrary.observers.ray_watch import query_nodes
 from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.lab

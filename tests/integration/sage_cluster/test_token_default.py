@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from SageLibrary.observers.metrics import scrape_metrics
-from SageLibrary.observers.ray_watch import query_alive_nodes
+from sage_harness.observers.metrics import scrape_metrics
+from sage_harness.observers.ray_watch import query_alive_nodes
 from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.lab

@@ -35,5 +35,5 @@ The Observers Should See Every Node
     ${polled}=    Evaluate    sorted({one.node for one in $context.timeline.ray})
     Lists Should Be Equal    ${polled}    ${NODES}
     ${queried}=    Evaluate
-    ...    sorted(SageLibrary.observers.ray_watch.query_alive_nodes($context.lab, $context.cluster.config))
+    ...    sorted(sage_harness.observers.ray_watch.query_alive_nodes($context.lab, $context.cluster.config))
     Lists Should Be Equal    ${queried}    ${NODES}

@@ -12,7 +12,7 @@ from sage_cluster.deployment.own_package import build_sage_cluster_package
 from sage_lab import Lab, Topology, sweep
 from sage_lab.doctor.vm import check_user_mode_linux
 from sage_lab.machine.namespaces import call_on_host
-from SageLibrary.stress.controller import CONFIG_PATH, INSTALL_DIR, ControllerNode
+from SageLibrary.selftest.stress.controller import CONFIG_PATH, INSTALL_DIR, ControllerNode
 from tests.support.robot_runs import ROOT, run_module
 from tests.support.waiting import wait_for
 

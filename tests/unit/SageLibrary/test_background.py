@@ -12,8 +12,8 @@ import pytest
 from robot import result, running
 
 from sage_cluster import ConfigManager, OperationResult
+from sage_harness.context import Context
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.context import Context
 from SageLibrary.keywords.background import BackgroundKeywords
 from SageLibrary.listeners.verdict import VerdictListener
 

@@ -13,9 +13,9 @@ import pytest
 from robot import running
 from robot.libdocpkg import LibraryDocumentation
 
+from sage_harness.vocabulary.faults import Faults
 from sage_lab.faults import FaultKind
 from SageLibrary import SageLibrary
-from SageLibrary.arguments.faults import Faults
 from SageLibrary.chinese import Chinese
 from SageLibrary.tags import INJECTS_FAULT_TAG, LEAVES_FAULT_ACTIVE_TAG, extract_fault_names
 

@@ -13,12 +13,12 @@ from robot.libdocpkg import LibraryDocumentation
 
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
+from sage_harness.vocabulary.choices import format_enum_member
+from sage_harness.vocabulary.target import ACTOR, DEPENDENCY_TARGET_PREFIX, LABEL, REPLICA_OF
+from sage_harness.vocabulary.target import WORDS as TARGETS
 from sage_lab.faults import FaultKind
-from SageLibrary.arguments.target import ACTOR, DEPENDENCY_TARGET_PREFIX, LABEL, REPLICA_OF
-from SageLibrary.arguments.target import WORDS as TARGETS
-from SageLibrary.arguments.vocabulary import format_enum_member
 from SageLibrary.chinese import Chinese
-from SageLibrary.keywords.connection import SshProblem
+from SageLibrary.selftest.keywords.connection import SshProblem
 from SageLibrary.translation.words import load_resource_translations, load_translations, translate_message
 from tests.support.robot_runs import run_robot_forked
 

@@ -57,7 +57,9 @@ def unused_patterns(source_messages: set[str]) -> set[str]:
 @pytest.fixture(scope="module")
 def source_messages() -> set[str]:
     paths = [
-        path for package in ("SageLibrary", "sage_cluster") for path in (ROOT / "libraries" / package).rglob("*.py")
+        path
+        for package in ("SageLibrary", "sage_apps", "sage_harness", "sage_cluster")
+        for path in (ROOT / "libraries" / package).rglob("*.py")
     ]
     return {message for path in paths for message in messages(ast.parse(path.read_text(encoding="utf-8")))}
 

@@ -6,8 +6,8 @@ import pytest
 import yaml
 from robot.api import ExecutionResult
 
-from SageLibrary.arguments.cell import escape_robot_cell
-from SageLibrary.arguments.event import JOURNAL_EVENTS
+from sage_harness.vocabulary.cell import escape_robot_cell
+from sage_harness.vocabulary.event import JOURNAL_EVENTS
 from tests.support.robot_runs import ROOT, dry_run, run_robot_forked
 
 pytestmark = pytest.mark.xdist_group("steps")

@@ -7,10 +7,10 @@ import pytest
 
 from sage_cluster import NodeResult, OperationResult
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.keywords.connection import ConnectionKeywords
 from SageLibrary.keywords.deployment import DeploymentKeywords
 from SageLibrary.keywords.nodes import NodeKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
+from SageLibrary.selftest.keywords.connection import ConnectionKeywords
 
 SECOND = timedelta(seconds=1)
 CHECKS = {

@@ -10,8 +10,8 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
+from sage_harness.observers.evidence import EventLogPaths, collect, copy_config_and_supervisor_log, copy_event_logs
 from sage_results.report.failures import write_evidence_page
-from SageLibrary.observers.evidence import EventLogPaths, collect, copy_config_and_supervisor_log, copy_event_logs
 
 CONFIGURATION = """# old password: marked-comment
 head:

@@ -11,14 +11,14 @@ from typing import Any, cast
 
 import pytest
 
+from sage_apps.judge.promise import Promise
+from sage_apps.search.loop import ScenarioAttempt
+from sage_apps.search.schedule import FaultSchedule
+from sage_harness.context import Context
 from sage_lab.faults import Kind
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.application.search.loop import ScenarioAttempt
-from SageLibrary.context import Context
 from SageLibrary.keywords import exploration
 from SageLibrary.keywords.exploration import SCHEDULE_HISTORY_FILE_NAME, ExplorationKeywords
-from SageLibrary.stress.schedule import FaultSchedule
-from SageLibrary.work.promise import Promise
 
 SHOULD = Promise("lose nothing")
 

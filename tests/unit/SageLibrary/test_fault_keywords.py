@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import pytest
 from robot.api import SkipExecution
 
+from sage_harness.context import Context
+from sage_harness.vocabulary.target import Target
 from sage_lab.faults import FaultKind
-from SageLibrary.arguments.target import Target
-from SageLibrary.context import Context
 from SageLibrary.keywords import faults
 from SageLibrary.keywords.faults import FaultKeywords
 
@@ -30,7 +30,7 @@ def test_a_fault_that_should_do_no_harm_lasts_until_a_dead_node_is_noticed(
 
 
 def test_a_dashboard_that_is_turned_off_is_not_killed(context, monkeypatch):
-    monkeypatch.setattr("SageLibrary.steps.faults.kind_of", lambda _: SimpleNamespace(unsupported_reason=lambda _: ""))
+    monkeypatch.setattr("sage_harness.steps.faults.kind_of", lambda _: SimpleNamespace(unsupported_reason=lambda _: ""))
     context.cluster.config.set("head.dashboard", False)
     with pytest.raises(SkipExecution, match=r"head\.dashboard is false"):
         FaultKeywords(context).inject_fault(FaultKind.DASHBOARD_KILLED, Target("the head"))
@@ -38,7 +38,7 @@ def test_a_dashboard_that_is_turned_off_is_not_killed(context, monkeypatch):
 
 def test_a_fault_lasts_longer_on_slow_nodes_without_a_supervisor_too(context, monkeypatch):
     durations, context.is_supervised = [], False
-    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 3.0)
+    monkeypatch.setattr("sage_harness.waiting._slowdown_factor", 3.0)
     monkeypatch.setattr(FaultKeywords, "raylets", lambda _: {})
     monkeypatch.setattr(FaultKeywords, "_check_task", lambda *_: None)
     monkeypatch.setattr(
@@ -57,7 +57,7 @@ def test_restarted_nodes_get_a_task_in_each_row_or_on_slow_labs_in_each_table(
 ):
     checked, variables, context.is_supervised = [], {}, is_supervised
     raylets = ({"head": (age,), "worker-1": (age,), "worker-2": ("kept",), "spare": ()} for age in ["old", "new"] * 3)
-    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", slowdown)
+    monkeypatch.setattr("sage_harness.waiting._slowdown_factor", slowdown)
     monkeypatch.setattr(faults, "BuiltIn", lambda: SimpleNamespace(get_variable_value=variables.get))
     monkeypatch.setattr(faults, "assert_nodes_run_a_task", lambda _, nodes: checked.append(nodes))
     monkeypatch.setattr(FaultKeywords, "raylets", lambda _: next(raylets))

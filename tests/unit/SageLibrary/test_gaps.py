@@ -14,8 +14,8 @@ from unittest.mock import MagicMock, patch
 from robot.libraries.BuiltIn import BuiltIn
 from sage_cluster import OperationResult
 from sage_lab import Capability
-from SageLibrary.steps.faults import skip_unless_fault_supported
-from SageLibrary.steps.operations import store_result
+from sage_harness.steps.faults import skip_unless_fault_supported
+from sage_harness.steps.operations import store_result
 
 def play_a_small_lab():
     library = BuiltIn().get_library_instance("SageLibrary")
@@ -33,7 +33,7 @@ def play_a_small_lab():
         if kind == "reboot":  # a keyword that runs an operation beside its own work
             store_result(context, OperationResult("restart", error="worker-1 is gone"))
 
-    patch("SageLibrary.steps.faults.notify_observers_and_inject", inject).start()
+    patch("sage_harness.steps.faults.notify_observers_and_inject", inject).start()
 """
 PANIC, RESET, CUT = (f"Inject Fault    {fault}    head" for fault in ("kernel panic", "reset", "power cut"))
 TABLE = f"[Template]    Run Keyword; {CUT}; "

@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from SageLibrary.context import Context
+from sage_apps.workloads.driver import ProgramProgress
+from sage_harness.context import Context
 from SageLibrary.keywords.jobs import DriverScriptKeywords
-from SageLibrary.work.driver import ProgramProgress
 
 
 def test_the_last_answer_counts_whatever_follows_it():

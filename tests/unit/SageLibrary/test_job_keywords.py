@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from sage_harness.cleanups import CleanupStack
 from sage_lab.model import Completed
-from SageLibrary.cleanups import CleanupStack
 from SageLibrary.keywords.jobs import DriverScriptKeywords
 
 SCRIPT = "script.py"
@@ -39,12 +39,12 @@ def job(tmp_path, monkeypatch):
 
 
 def test_a_job_gets_the_address_and_the_slowdown(job, monkeypatch):
-    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 3)
+    monkeypatch.setattr("sage_harness.waiting._slowdown_factor", 3)
     assert job("print(sys.argv[1], os.environ['SAGE_SLOWDOWN'])").run_driver_script(SCRIPT) == "head:6379 3\n"
 
 
 def test_a_slow_lab_waits_longer_for_the_answer(job, monkeypatch):
-    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 1000)
+    monkeypatch.setattr("sage_harness.waiting._slowdown_factor", 1000)
     keywords = job("print('running'); time.sleep(1); print('answer', sys.argv[2])")
     keywords.start_driver_script(SCRIPT, "42")
     keywords.driver_script_output_should_be("42", timedelta(seconds=0.03))
@@ -56,7 +56,7 @@ def test_a_slow_lab_waits_longer_for_the_answer(job, monkeypatch):
 def test_an_error_and_a_timeout_are_reported(job, monkeypatch, start):
     with pytest.raises(AssertionError, match="status 1: broken"):
         start(job("sys.exit('broken')"), SCRIPT)
-    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 0.001)
+    monkeypatch.setattr("sage_harness.waiting._slowdown_factor", 0.001)
     with pytest.raises(AssertionError, match=r"no progress with Ray at head:6379 within 0\.\d+ s"):
         start(job("time.sleep(60)"), SCRIPT)
 

@@ -11,9 +11,9 @@ from typing import cast
 import pytest
 from robot.api import logger
 
-from SageLibrary import keep_lab
-from SageLibrary.cleanups import CleanupStack
-from SageLibrary.context import Context
+from sage_harness.cleanups import CleanupStack
+from sage_harness.context import Context
+from sage_harness.labs import keep_lab
 from SageLibrary.keywords.lab import LabKeywords
 from SageLibrary.listeners.lab_reminder import LabRemovalReminder
 from tests.support.terminal import at_terminal

@@ -10,10 +10,10 @@ from typing import Any, cast
 from robot import run as robot
 from robot.api.interfaces import ListenerV3
 
+from sage_harness.context import Context
+from sage_harness.observers.timeline import Timeline
 from sage_test.live.snapshot import PROGRESS_FILE_NAME
-from SageLibrary.context import Context
 from SageLibrary.listeners.live import ProgressFileListener
-from SageLibrary.observers.timeline import Timeline
 
 SUITE = """*** Test Cases ***
 One

@@ -18,16 +18,16 @@ from sage_cluster import ConfigManager
 from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.starting.start import build_ray_start_argv
+from sage_harness.blame import classify_error
+from sage_harness.context import Context
+from sage_harness.not_checked import Omissions
 from sage_lab import Topology, files
 from sage_lab.faults.agent import RESULT_LINE_PREFIX
 from sage_lab.faults.errors import NodeRefusedError
 from sage_lab.model import Completed, list_topology_nodes
 from sage_results.recording.verdict import InfraError
-from SageLibrary.blame import classify_error
-from SageLibrary.context import Context
 from SageLibrary.keywords.faults import KILL_USER_PROCESSES_SCRIPT
 from SageLibrary.keywords.nodes import NodeKeywords, build_ray_start_command
-from SageLibrary.not_checked import Omissions
 
 
 class OneAnswer:

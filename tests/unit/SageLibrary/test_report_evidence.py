@@ -13,14 +13,14 @@ from typing import cast
 import pytest
 
 from sage_cluster.on_node.ray_api.http_get import USER_AGENT
+from sage_harness.observers.evidence import collect
+from sage_harness.observers.ray_watch import NODES_API_PATH
 from sage_lab import Lab
 from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.verdict import Outcome
 from sage_results.report import baseline, failures, page
 from sage_results.report.levels import LogLevel, detect_log_level, pair_lines_with_levels
 from sage_results.report.moments import read_evidence_log_messages
-from SageLibrary.observers.evidence import collect
-from SageLibrary.observers.ray_watch import NODES_API_PATH
 from tests.support.browser import chromium, opened
 from tests.support.pages import Page
 from tests.support.recorded_runs import TRACEBACK, a_test, run_of

@@ -16,6 +16,7 @@ import pytest
 from click.testing import CliRunner
 from robot import run as robot
 
+from sage_harness.observers.evidence import collect
 from sage_lab import Lab
 from sage_results.recording.invocation import Invocation, mask_secret
 from sage_results.recording.run import RecordedTest
@@ -24,7 +25,6 @@ from sage_results.report import baseline, failures, green
 from sage_results.report.__main__ import main
 from sage_results.report.moments import LogMessage, read_evidence_log_messages
 from sage_results.report.page import render_report
-from SageLibrary.observers.evidence import collect
 from tests.support.pages import Page
 from tests.support.recorded_runs import NOWHERE, a_test, recording, run_of
 

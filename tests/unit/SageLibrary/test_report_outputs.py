@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from robot import run as robot
 
+from sage_harness.observers.timeline import Timeline
 from sage_results.recording.output import MAX_OUTPUT_LINES, ApplicationOutput
 from sage_results.recording.run import Run
 from sage_results.recording.verdict import Outcome
@@ -17,7 +18,6 @@ from sage_results.report.page import REPORT_FILE_NAME, render_report
 from sage_results.report.summary import FinishedTest
 from sage_results.report.tracebacks import find_exception_line_indexes
 from SageLibrary.listeners.recorder import RunRecorder
-from SageLibrary.observers.timeline import Timeline
 from tests.support.pages import Page
 from tests.support.recorded_runs import NOWHERE, TRACEBACK, a_test, run_of
 

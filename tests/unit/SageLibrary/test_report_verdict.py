@@ -16,6 +16,9 @@ from robot.api import ExecutionResult
 from sage_cluster.config.workers import parse_worker
 from sage_cluster.errors import NodeError
 from sage_cluster.operations.journal import Journal
+from sage_harness.blame import is_raised_by_lab
+from sage_harness.gaps import WrittenSkip
+from sage_harness.observers.timeline import Timeline
 from sage_lab import Lab, Topology
 from sage_lab.errors import NodeNotReadyError, UnknownNodeError
 from sage_lab.faults import FaultNotEffectiveError
@@ -32,10 +35,7 @@ from sage_results.recording.verdict import (
     determine_test_outcome,
 )
 from SageLibrary import SageLibrary
-from SageLibrary.blame import is_raised_by_lab
-from SageLibrary.gaps import WrittenSkip
 from SageLibrary.listeners.recorder import EventLogPaths, RunRecorder
-from SageLibrary.observers.timeline import Timeline
 
 
 @pytest.mark.parametrize(

@@ -72,7 +72,8 @@ def test_a_test_that_needed_a_retry_is_flaky(tmp_path, tool):
 
 @pytest.mark.slow
 def test_pabot_leaves_one_page_and_gives_each_process_a_lab(tmp_path):
-    step = """Evaluate    SageLibrary.lab_choice.give_pabot_process_its_own_lab()    modules=SageLibrary.lab_choice
+    step = """Evaluate    sage_harness.labs.lab_choice.give_pabot_process_its_own_lab()
+    ...    modules=sage_harness.labs.lab_choice
     Should Match Regexp    %{SAGE_LAB}    -[01]$"""
     tests = "".join(f"Number {name}\n    {step}\n" for name in ("One", "Two"))
     (tmp_path / "case.robot").write_text(f"{SETTINGS}*** Test Cases ***\n{tests}")
@@ -132,7 +133,7 @@ ${{SEED}}    ${{EMPTY}}
 Other
     No Operation
 {name}
-    ${{seed}}=    Evaluate    SageLibrary.stress.seed.choose_seed($SEED)    modules=SageLibrary.stress.seed
+    ${{seed}}=    Evaluate    sage_harness.seed.choose_seed($SEED)    modules=sage_harness.seed
     Fail    saw ${{TEAM}} ${{SITE}} ${{UP}} ${{seed}}.
 """)
     first = run_module("robot", "-d", "first", "suites", cwd=tmp_path, ROBOT_OPTIONS="-A team.args")

@@ -11,6 +11,8 @@ from click.testing import CliRunner
 from robot import result
 from robot.utils import html_format
 
+from sage_harness.observers.row_recorder import RowRecorder
+from sage_harness.observers.timeline import Timeline
 from sage_results.recording.advice import append_advice, prefix_message, rewrite_arguments_as_cli_options
 from sage_results.recording.findings import build_findings
 from sage_results.recording.recording import Observation, Recording
@@ -24,8 +26,6 @@ from sage_results.report.page import render_report
 from sage_results.report.summary import format_results_as_json
 from sage_test.running.attempts import merge_output_files
 from sage_test.running.run import read_finished_tests
-from SageLibrary.observers.row_recorder import RowRecorder
-from SageLibrary.observers.timeline import Timeline
 from tests.support import served_rows
 from tests.support.browser import chromium, inaccessible, opened, parse_errors, too_wide
 

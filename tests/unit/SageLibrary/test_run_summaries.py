@@ -13,7 +13,7 @@ from tests.support.robot_runs import run_robot_forked
 LAB = "mine (vagrant, KVM): head"
 STEPS = f"""
 from robot.libraries.BuiltIn import BuiltIn
-from SageLibrary.not_checked import record_not_checked
+from sage_harness.not_checked import record_not_checked
 
 def use_machines():
     context = BuiltIn().get_library_instance("SageLibrary").context

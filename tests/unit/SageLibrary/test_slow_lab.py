@@ -14,14 +14,14 @@ from robot import result, running
 
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
-from SageLibrary.context import Context
+from sage_harness.context import Context
+from sage_harness.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
+from sage_harness.settings.odd_configuration import generate_random_settings
+from sage_harness.waiting import set_slowdown
 from SageLibrary.keywords import scaling
 from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners.timeouts import TimeoutScalingListener
-from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
-from SageLibrary.odd_configuration import generate_random_settings
-from SageLibrary.waiting import set_slowdown
 from tests.support.gcs import serving_gcs
 
 

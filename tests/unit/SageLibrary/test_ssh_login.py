@@ -10,10 +10,11 @@ import paramiko
 import pytest
 from robot.api import ExecutionResult
 
+from sage_harness.context import Context
 from sage_lab import Topology, files
 from sage_lab.model import list_topology_nodes
 from sage_results.recording.verdict import InfraError
-from SageLibrary.context import Context
+from SageLibrary.keywords import ssh_login
 from SageLibrary.keywords.ssh_login import SshLoginKeywords
 from tests.support.robot_runs import ROOT, run_module
 
@@ -70,7 +71,7 @@ class Library:
 
 def log_in(directory: Path, monkeypatch: pytest.MonkeyPatch, error: Exception | None = None) -> Library:
     library = Library(error)
-    monkeypatch.setattr(connection.BuiltIn, "get_library_instance", lambda *_: library)
+    monkeypatch.setattr(ssh_login.BuiltIn, "get_library_instance", lambda *_: library)
     known = directory / "known hosts"
     public = {node.name: f"ssh-ed25519 {KEY}" for node in NODES}
     known.write_text(files.render_known_hosts(NODES, public))

@@ -8,6 +8,12 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from sage_apps.judge.history import make_promises_event
+from sage_apps.judge.judge import evaluate_history
+from sage_apps.services.serve_status import ServeStatus
+from sage_apps.workloads.runner import WorkloadRunner
+from sage_harness.blame import reclassify_if_cpu_starved
+from sage_harness.observers.host_stall import StallMonitor
 from sage_lab.machine import cgroups
 from sage_results.recording.verdict import (
     ApplicationError,
@@ -17,13 +23,7 @@ from sage_results.recording.verdict import (
     WrongResultError,
     explain_verdict,
 )
-from SageLibrary.application.services.serve_status import ServeStatus
-from SageLibrary.blame import reclassify_if_cpu_starved
 from SageLibrary.listeners.verdict import VerdictListener
-from SageLibrary.observers.host_stall import StallMonitor
-from SageLibrary.steps.work import WorkloadRunner
-from SageLibrary.work.history import make_promises_event
-from SageLibrary.work.judge import evaluate_history
 from tests.support.histories import begun
 
 LATE = [
@@ -92,7 +92,7 @@ def test_an_application_that_does_not_start_is_not_blamed_on_the_managers():
 def test_starvation_during_a_workload_excuses_only_missing_answers(
     monkeypatch, promise, request_error, lost_seconds, expected
 ):
-    monkeypatch.setattr("SageLibrary.blame.is_lab_complete", lambda _: True)
+    monkeypatch.setattr("sage_harness.blame.is_lab_complete", lambda _: True)
     history = begun(3)
     request = history.ask(3, 101)
     if request_error:
@@ -119,7 +119,7 @@ def test_starvation_during_a_workload_excuses_only_missing_answers(
     ],
 )
 def test_a_polling_timeout_is_infra_under_starvation(monkeypatch, retried, suffix, lost_seconds, is_infra):
-    monkeypatch.setattr("SageLibrary.blame.is_lab_complete", lambda _: True)
+    monkeypatch.setattr("sage_harness.blame.is_lab_complete", lambda _: True)
     context = MagicMock()
     context.stall_monitor.seconds_lost_since.return_value = lost_seconds
     listener = VerdictListener(context)

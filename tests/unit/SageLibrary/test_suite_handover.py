@@ -5,8 +5,8 @@ from unittest.mock import Mock
 import pytest
 
 from sage_cluster import ConfigManager
-from SageLibrary import lean_ray
-from SageLibrary.context import Context
+from sage_harness.context import Context
+from sage_harness.settings import lean_ray
 from SageLibrary.keywords.lab import LabKeywords
 
 CONFIG = "head: {host: head, ray_args: [--include-log-monitor=true], env: {PYTHONPATH: /mine}}\n"

@@ -12,7 +12,7 @@ import time
 import pytest
 
 from sage_cluster.state.holder import get_process_start_time
-from SageLibrary.context import Context
+from sage_harness.context import Context
 from SageLibrary.keywords.supervisor import SupervisorKeywords
 
 

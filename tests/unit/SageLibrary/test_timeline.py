@@ -11,13 +11,13 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from sage_cluster import NodeState
+from sage_harness.observers.timeline import Timeline
 from sage_lab import Lab
 from sage_lab.faults import events
 from sage_results.recording.recording import FaultTimeLimits
 from sage_results.report.colours import classify_node_state
 from SageLibrary import SageLibrary
 from SageLibrary.listeners.recorder import RunRecorder
-from SageLibrary.observers.timeline import Timeline
 from tests.support.pages import bars, hints, place
 
 

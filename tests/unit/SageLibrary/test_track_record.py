@@ -9,7 +9,7 @@ from typing import Any, cast
 
 import pytest
 
-from SageLibrary.context import Context
+from sage_harness.context import Context
 from SageLibrary.keywords import track_record
 from SageLibrary.keywords.track_record import KnownRayBugKeywords
 

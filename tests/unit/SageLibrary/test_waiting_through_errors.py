@@ -6,12 +6,12 @@ from unittest.mock import MagicMock
 import pytest
 
 from sage_cluster import NodeState
+from sage_harness.observers.process_table import NodeRayState
+from sage_harness.steps.health import await_node_state
+from sage_harness.vocabulary.target import NoSuchNodeError
 from sage_lab import LabNode
-from SageLibrary.arguments.target import NoSuchNodeError
 from SageLibrary.keywords.application import ApplicationKeywords
 from SageLibrary.keywords.jobs import DriverScriptError, DriverScriptKeywords
-from SageLibrary.observers.process_table import NodeRayState
-from SageLibrary.steps.health import await_node_state
 
 LONG = timedelta(seconds=30)
 HEAD = LabNode("head", "head", "c", "198.18.0.2")

@@ -5,18 +5,19 @@ from unittest.mock import Mock
 
 import pytest
 
+from sage_apps.on_node import clear_node
+from sage_apps.services.deployment import digest_serve_settings
+from sage_apps.staging import leftovers, packages
+from sage_apps.warm import keeping, warm_lab
+from sage_apps.warm.warm_lab import WarmLab, WarmRecord
 from sage_cluster import ConfigManager
+from sage_harness.context import Context
+from sage_harness.labs.lab_recovery import BACKUP_FILE_NAME
+from sage_harness.steps.operations import ensure_cluster_running
 from sage_lab.expiry import LabClaim
 from sage_results.recording.verdict import InconclusiveError, InfraError
-from SageLibrary import SageLibrary, warm_lab
-from SageLibrary.application import keeping, leftovers, packages
-from SageLibrary.application.on_node import clear_node
-from SageLibrary.application.services.deployment import digest_serve_settings
-from SageLibrary.context import Context
+from SageLibrary import SageLibrary
 from SageLibrary.keywords.application import ApplicationKeywords
-from SageLibrary.lab_recovery import BACKUP_FILE_NAME
-from SageLibrary.steps.operations import ensure_cluster_running
-from SageLibrary.warm_lab import WarmLab, WarmRecord
 
 OWN = "head: {host: head}\n"
 KEPT = "head: {host: head, sage_home: ~/.sage/applications}\ndeploy: {requirements: [six]}\n"

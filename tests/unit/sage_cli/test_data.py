@@ -3,10 +3,10 @@
 import pytest
 
 from sage_cli.data import DataNotFoundError, find_data_path, get_bundled_path
+from sage_harness.labs.lab_choice import choose_topology
+from sage_harness.vocabulary.workload import Workload
 from sage_lab import Topology
 from sage_lab.errors import TopologyError
-from SageLibrary.arguments.workload import Workload
-from SageLibrary.lab_choice import choose_topology
 
 
 @pytest.fixture

@@ -16,11 +16,11 @@ import pytest
 import yaml
 
 from sage_cluster import ConfigManager
+from sage_harness.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
 from sage_lab import Lab, Topology
 from sage_lab.errors import UnsupportedError
 from sage_lab.providers.ssh_tunnel import RELAY_THREAD_NAME
 from sage_lab.providers.static import exposure
-from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
 from tests.support.dashboard import row, serving, state_api
 from tests.support.ports import free_port
 from tests.support.sshd import make_key, public, running_sshd

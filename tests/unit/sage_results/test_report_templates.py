@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 from jinja2 import UndefinedError
 
-import SageLibrary
 from sage_results import report
 from sage_results.report import trend
 from sage_results.report.frame import render_template
@@ -20,7 +19,11 @@ ROOT = Path(__file__).parents[3]
 REPORT = Path(report.__file__).parent
 TAG = re.compile(r"</[a-z]+[0-9]?>|<[a-z]+[0-9]? [a-z-]+=")
 NASTY = "<script>alert(\"1\")</script> & 'x'"
-SOURCES = sorted(Path(SageLibrary.__file__).parent.rglob("*.py"))
+SOURCES = sorted(
+    path
+    for package in ("SageLibrary", "sage_apps", "sage_harness")
+    for path in (ROOT / "libraries" / package).rglob("*.py")
+)
 
 
 @pytest.mark.parametrize("file", SOURCES, ids=lambda file: f"{file.parent.name}-{file.stem}")

@@ -8,12 +8,12 @@ import pytest
 import yaml
 from robot import running
 
+from sage_apps.spec.kuberay.groups import parse_quantity
+from sage_apps.spec.kuberay.manifest import read_manifest
+from sage_apps.spec.service import Service
 from sage_test.project.applications import find_applications
 from sage_test.trial.cluster import ClusterOptions
 from sage_test.trial.request import FaultOptions, Trial, TrialOptions
-from SageLibrary.application.spec.kuberay.groups import parse_quantity
-from SageLibrary.application.spec.kuberay.manifest import read_manifest
-from SageLibrary.application.spec.service import Service
 
 CODE = {"kind": "ConfigMap", "metadata": {"name": "code"}, "data": {"job.py": "import ray.data", "MODE": "fast"}}
 

@@ -11,8 +11,11 @@ import pytest
 from click.testing import CliRunner, Result
 from scripts.add_details import add_details
 
+from sage_apps.judge.promise import CHECK_BY_PROMISE_PHRASE as PROMISES
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
+from sage_harness.vocabulary.choices import format_enum_member, normalise_name
+from sage_harness.vocabulary.target import WORDS as TARGETS
 from sage_lab.cli import plugins
 from sage_lab.cli.main import main
 from sage_lab.faults import FaultKind
@@ -30,10 +33,7 @@ from sage_test.reference.keywords import (
 from sage_test.reference.markdown import render_markdown_page
 from sage_test.reference.search import search_entries
 from sage_test.reference.values import ReferenceEntry, list_argument_value_entries
-from SageLibrary.arguments.target import WORDS as TARGETS
-from SageLibrary.arguments.vocabulary import format_enum_member, normalise_name
-from SageLibrary.keywords.connection import SshProblem
-from SageLibrary.work.promise import CHECK_BY_PROMISE_PHRASE as PROMISES
+from SageLibrary.selftest.keywords.connection import SshProblem
 
 ROOT = Path(__file__).parents[3]
 PAGE = render_markdown_page()

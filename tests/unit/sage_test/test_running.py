@@ -17,10 +17,10 @@ import pytest
 from click.testing import CliRunner
 from robot import running
 
+from sage_harness.vocabulary.workload import list_workload_names
 from sage_test.running.cli import main
 from sage_test.running.progress import ProgressTracker
 from sage_test.running.run import exit_unless_complete
-from SageLibrary.arguments.workload import list_workload_names
 
 Run = Callable[..., subprocess.CompletedProcess[str]]
 START_TIMEOUT_SECONDS = 60

@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from robot import running
 from robot.variables import Variables
 
+from sage_harness.vocabulary.cell import escape_robot_cell
 from sage_test.running import run
 from sage_test.running.cli import main, try_application
-from SageLibrary.arguments.cell import escape_robot_cell
 from tests.support.robot_runs import run_module
 
 
@@ -249,7 +249,7 @@ def test_a_project_for_another_python_is_refused_before_a_lab_is_made(tried, tmp
 def test_it_starts_again_with_the_ray_that_a_dependency_requires(tried, tmp_path, monkeypatch, required, releases):
     (tmp_path / "needs_ray.py").write_text(
         "from packaging.specifiers import SpecifierSet\n"
-        "from SageLibrary.application import packages\n"
+        "from sage_apps.staging import packages\n"
         f"def install(): raise packages.make_other_release_error(SpecifierSet('{required}'), '2.61.0')"
     )
     suite, seen = running.TestSuite("Try"), []

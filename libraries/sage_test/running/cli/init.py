@@ -80,10 +80,10 @@ def _make_application_suite(directory: Path, application: str) -> ApplicationSui
 
 
 def _render_suite(application: str) -> ApplicationSuite:
+    from sage_apps.spec.versions import LAB_RAY_VERSION_ENV_VAR, find_required_ray_release
     from sage_test.project import ApplicationSuite
     from sage_test.trial.cluster import ClusterOptions
     from sage_test.trial.request import Trial, TrialOptions
-    from SageLibrary.application.spec.versions import LAB_RAY_VERSION_ENV_VAR, find_required_ray_release
 
     trial = Trial.from_options(TrialOptions(shlex.split(application), ClusterOptions(is_default_lab=True)))
     release = os.environ.get(LAB_RAY_VERSION_ENV_VAR) or find_required_ray_release(

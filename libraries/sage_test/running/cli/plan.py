@@ -12,9 +12,9 @@ from sage_cli import json_option, wants_json
 from sage_test.running.cli.options import add_file_options, add_selection_options, variable_option
 
 if TYPE_CHECKING:
-    from sage_test.running.dry_run_messages import MessagePrinter
     from sage_test.running.durations import DurationsByTest
     from sage_test.running.plan import PlannedTest
+    from SageLibrary.checker.dry_run_messages import MessagePrinter
 
 WORKLOAD_HISTORY_FILE_SUFFIX = ".jsonl"
 """The suffix of history files, which record the requests and results of a workload."""
@@ -100,9 +100,9 @@ def _plan_tests_and_print_errors(
     """List the tests with a dry run, and print Robot's errors and warnings. Return (tests, printer)."""
     from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 
-    from sage_test.running.dry_run_messages import MessagePrinter
     from sage_test.running.plan import list_character_problems, plan_tests
     from sage_test.running.robot_options import make_robot_options
+    from SageLibrary.checker.dry_run_messages import MessagePrinter
 
     if character_errors := list_character_problems(suites):
         raise click.ClickException(
@@ -122,9 +122,9 @@ def _check_workload_histories(history_files: list[Path]) -> int:
 
     Each file records what a workload did during a test, and which guarantees the test required.
     """
+    from sage_apps.judge.history import read_history
+    from sage_apps.judge.judge import evaluate_history
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, Outcome
-    from SageLibrary.work.history import read_history
-    from SageLibrary.work.judge import evaluate_history
 
     try:
         evaluation_by_path = {path: evaluate_history(read_history(path)) for path in history_files}

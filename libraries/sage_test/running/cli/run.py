@@ -76,13 +76,13 @@ def run(
       sage-test run --exclude slow --rerun 1 robot/failure.robot robot/recovery.robot
       KEEP_LAB=on-fail sage-test run -X --test "Dashboard Answers" robot/lifecycle.robot
     """
+    from sage_harness.labs.keep_lab import PAUSE_ON_FAIL_ENV_VAR
     from sage_test.running.attempts import rerun_failed_tests
     from sage_test.running.robot_options import make_robot_options
     from sage_test.running.robot_process import USAGE_ERROR_EXIT_CODE
     from sage_test.running.rows import REPETITION_NUMBER_PREFIX, make_row_and_repeat_options
     from sage_test.running.run import run_suites
     from sage_test.running.shards import make_shard_options
-    from SageLibrary.keep_lab import PAUSE_ON_FAIL_ENV_VAR
 
     repetition_name_patterns = [f"{name}{REPETITION_NUMBER_PREFIX}*" for name in tests] if repeat > 1 else []
     test_filters = {"include": include, "exclude": exclude, "test": (*tests, *repetition_name_patterns)}

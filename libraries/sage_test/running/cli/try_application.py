@@ -172,12 +172,12 @@ def try_job(
       sage-test try --working-dir . --requirements requirements.txt --fault 'power cut' -- python job.py --rows 500
       sage-test try serve.yaml --ask 'GET /price?item=3' --expect 42 --save robot/shop.robot
     """
+    from sage_harness.labs.keep_lab import KEEP_LAB_ENV_VAR, KEEP_WARM
     from sage_results.recording.findings import UNTRIED_METADATA_KEY
     from sage_test.running.run import run_suites
     from sage_test.trial.cluster import ClusterOptions
     from sage_test.trial.request import ApplicationOptions, FaultOptions, Trial, TrialOptions
     from sage_test.trial.rows import list_untried_faults
-    from SageLibrary.keep_lab import KEEP_LAB_ENV_VAR, KEEP_WARM
 
     if warm:
         os.environ[KEEP_LAB_ENV_VAR] = KEEP_WARM
@@ -260,7 +260,7 @@ def _will_build_default_lab() -> bool:
 
 def _refuse_other_python(requirements: tuple[str, ...]) -> None:
     """Raise ValueError if the project excludes this Python, which the default lab's nodes would run."""
-    from SageLibrary.application.spec.versions import (
+    from sage_apps.spec.versions import (
         OTHER_PYTHON_ADVICE,
         describe_other_python,
         read_declared_requirements,
@@ -274,7 +274,7 @@ def _refuse_other_python(requirements: tuple[str, ...]) -> None:
 
 def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:
     """Select a Ray release for the lab that meets the application's requirements. Raises ValueError on failure."""
-    from SageLibrary.application.spec.versions import LAB_RAY_VERSION_ENV_VAR, find_required_ray_release
+    from sage_apps.spec.versions import LAB_RAY_VERSION_ENV_VAR, find_required_ray_release
 
     if os.environ.get(LAB_RAY_VERSION_ENV_VAR) or not _will_build_default_lab():
         return
@@ -285,9 +285,9 @@ def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:
 
 def _select_release_of_dependency(directory: Path) -> bool:
     """Select the Ray release that the last run has found a dependency to require. Return whether there is one."""
+    from sage_apps.spec.versions import LAB_RAY_VERSION_ENV_VAR, REQUIRED_RAY_METADATA_KEY
     from sage_results.report.outputs import read_robot_output
     from sage_test.running.run import find_output_file
-    from SageLibrary.application.spec.versions import LAB_RAY_VERSION_ENV_VAR, REQUIRED_RAY_METADATA_KEY
 
     if os.environ.get(LAB_RAY_VERSION_ENV_VAR) or not _will_build_default_lab():
         return False

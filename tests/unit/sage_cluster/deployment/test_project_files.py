@@ -2,8 +2,8 @@
 
 import pytest
 
+from sage_apps.spec.versions import read_declared_requirements
 from sage_cluster.errors import DeploymentError
-from SageLibrary.application.spec.versions import read_declared_requirements
 
 PROJECT = '[project]\ndependencies = ["a>1"]\noptional-dependencies = {fast = ["b"]}\n'
 LOCK = """

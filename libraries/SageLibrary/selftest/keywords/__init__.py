@@ -1,0 +1,1 @@
+"""The self-tests' Robot keywords, with one module for each topic."""

@@ -1,0 +1,1 @@
+"""The application tester: runs jobs, services and workloads under faults, and judges them."""

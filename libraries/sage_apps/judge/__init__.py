@@ -1,0 +1,1 @@
+"""Decides from a history of requests whether each promise held."""

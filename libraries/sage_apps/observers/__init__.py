@@ -1,0 +1,1 @@
+"""Observes an unmodified application from outside: its components, output and lost work."""

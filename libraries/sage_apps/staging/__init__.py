@@ -1,0 +1,1 @@
+"""Puts an application's files, packages and secrets on the nodes, and removes them."""

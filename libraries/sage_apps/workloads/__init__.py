@@ -1,0 +1,1 @@
+"""Runs the bundled workloads on the cluster, and collects their requests."""

@@ -1,0 +1,1 @@
+"""Chooses, claims, supplies and keeps the lab of a test run."""

@@ -1,0 +1,41 @@
+"""Says which managers a run tests."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from importlib import metadata, util
+from pathlib import Path
+
+from sage_cli import DISTRIBUTION, VERSION
+from sage_harness.managers.choice import DEFAULT_MANAGER_MODULE, YAML_SUFFIXES, get_selected_manager
+from sage_results.recording.about import describe_commit
+
+
+def describe_managers() -> str:
+    """Return the selected managers' name, version, path and commit, as far as they have these."""
+    name, path, version, commit = get_selected_manager(), Path(), "", ""
+    if name.endswith((*YAML_SUFFIXES, ".py")):
+        path = Path(name).absolute()
+    else:
+        with suppress(ImportError, ValueError):
+            spec = util.find_spec(name)
+            path = Path(spec.origin or "") if spec else path
+        path = path.parent if path.name == "__init__.py" else path
+        version, commit = _read_installation(name.partition(".")[0], path)
+    if not path.is_absolute():
+        return name
+    commit = describe_commit(path) or commit
+    return f"{f'{name} {version}'.strip()} in {path}, {f'commit {commit}' if commit else 'no known commit'}"
+
+
+def _read_installation(package: str, path: Path) -> tuple[str, str]:
+    """Return a package's version, and the commit from which pip installed it at ``path``."""
+    is_ours = package == DEFAULT_MANAGER_MODULE
+    for name in [DISTRIBUTION] if is_ours else metadata.packages_distributions().get(package, []):
+        with suppress(metadata.PackageNotFoundError):
+            distribution = metadata.distribution(name)
+            if path.is_relative_to(str(distribution.locate_file(""))):
+                origin = json.loads(distribution.read_text("direct_url.json") or "{}")
+                return distribution.version, origin.get("vcs_info", {}).get("commit_id", "")[:8]
+    return VERSION if is_ours else "", ""

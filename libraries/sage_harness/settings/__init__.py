@@ -1,0 +1,1 @@
+"""Changes that a test run makes to the cluster's configuration."""

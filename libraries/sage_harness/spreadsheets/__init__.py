@@ -1,0 +1,1 @@
+"""Reads CSV and XLSX files as spreadsheet programs save them."""

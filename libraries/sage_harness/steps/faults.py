@@ -1,0 +1,277 @@
+"""Injects faults into the nodes of the cluster under test."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from datetime import timedelta
+
+from sage_apps.dependencies.servers import get_targeted_dependencies, restore_dependencies
+from sage_harness.blame import make_operation_error
+from sage_harness.context import Context
+from sage_harness.gaps import DASHBOARD_GAP, GapError, advise_provider
+from sage_harness.vocabulary.faults import (
+    NO_FAULT,
+    PSEUDO_FAULT_NAMES,
+    ROLLING_RESTART,
+    Faults,
+    get_traits,
+    group_options_by_fault,
+)
+from sage_harness.vocabulary.target import Target
+from sage_harness.waiting import scale_seconds
+from sage_lab import Capability
+from sage_lab.faults import Family, Fault, FaultKind, Place, heal_all, inject, kind_of
+from sage_lab.faults.agent import call_on_node
+from sage_lab.faults.on_node.actor_faults import find_victims
+from sage_results.recording import recording
+
+FaultOptions = Mapping[str, object]
+CLUSTER_LOCK_TIMEOUT_SECONDS = 60.0
+"""How long an operation waits for the cluster lock, which the supervisor holds during a repair."""
+LASTING_FAULT_LEASE = timedelta(hours=1)
+"""The time until a node that is lost for good is powered on again, should the test run die."""
+EVICTION_NOTE = "this assumes that your platform has Ray drain the node at the notice; if it does not, see 'power cut'"
+
+
+def skip_unless_fault_supported(context: Context, kind: FaultKind) -> None:
+    """Raise GapError if this kind of fault cannot be injected in the current lab."""
+    if reason := kind_of(kind).unsupported_reason(context.lab):
+        names, needs = [kind.value], kind_of(kind).needs
+        if needs and context.lab.unsupported_reason(needs):
+            names, fix = [*names, needs.value], advise_provider(needs)
+        elif needs is Capability.CLUSTER_LINK:
+            fix = "use a lab whose kernel can, as with SAGE_LAB_PROVIDER=vagrant"
+        else:
+            fix = "choose a lab from 'sage-lab faults matrix'"
+        raise GapError(f"this lab cannot do '{kind.value}': {reason}", *names, fix=fix)
+    if kind is FaultKind.DASHBOARD_KILLED and context.cluster.config.get("head.dashboard") is False:
+        raise GapError(f"this cluster cannot have '{kind.value}': head.dashboard is false", kind.value, DASHBOARD_GAP)
+
+
+def skip_if_any_fault_unsupported(context: Context, faults: Faults) -> None:
+    """Raise GapError unless the lab supports all these faults."""
+    for name in faults.names:
+        if name not in PSEUDO_FAULT_NAMES:
+            skip_unless_fault_supported(context, FaultKind(name))
+
+
+def notify_observers_and_inject(
+    context: Context, kind: FaultKind, target: Target, duration: timedelta, options: FaultOptions | None = None
+) -> Fault:
+    """Tell the registered observers which nodes are about to get a fault, and then inject the fault.
+
+    Raises GapError if the lab does not support the fault.
+    """
+    skip_unless_fault_supported(context, kind)
+    options = Faults(kind.value).add_actor_option(target, options or {})
+    nodes = target.nodes(context.machines)
+    context.notify_fault_observers(nodes)
+    options = {**_get_dependency_fault_options(context, kind, target), **options}
+    fault = inject_on_nodes(context, kind, nodes, duration, options)
+    if kind_of(kind).family is Family.SSH:
+        context.ssh_faults.append(fault)
+        context.log_out_if_ssh_is_faulty()
+    return fault
+
+
+def inject_in_turn(
+    context: Context, faults: Faults, target: Target, duration: timedelta, options: FaultOptions
+) -> list[Fault]:
+    """Inject faults in the order written, and return them. If one fails, the earlier ones are healed.
+
+    Raises GapError before any injection if the lab does not support one of them.
+    """
+    skip_if_any_fault_unsupported(context, faults)
+    options_by_fault = group_options_by_fault(faults.names, faults.add_actor_option(target, options))
+    # An earlier fault may remove what a description such as "the node of actor" looks for.
+    target = target.resolved(context.machines) if len(faults.names) > 1 else target
+    injected: list[Fault] = []
+    try:
+        for name, own_target in faults.pair_with_targets(target):
+            kind = FaultKind(name)
+            injected.append(notify_observers_and_inject(context, kind, own_target, duration, options_by_fault[name]))
+    except BaseException:
+        _heal_together(context, injected)
+        raise
+    return injected
+
+
+@contextmanager
+def keep_injected(
+    context: Context, faults: Faults, target: Target, duration: timedelta, options: FaultOptions
+) -> Iterator[list[Fault]]:
+    """Inject faults in turn, and heal them after the block. If the block fails, evidence is taken first."""
+    injected = inject_in_turn(context, faults, target, duration, options)
+    try:
+        yield injected
+    except Exception:
+        context.take_evidence()
+        raise
+    finally:
+        _heal_together(context, injected)
+
+
+def _heal_together(context: Context, faults: Sequence[Fault]) -> None:
+    if len(faults) > 1:
+        heal_all(context.lab, only=[fault.id for fault in faults])
+    elif faults:
+        faults[0].heal()
+
+
+def _list_worker_names(context: Context) -> set[str]:
+    return {machine.name for machine in context.machines if machine.role == "worker"}
+
+
+def has_actor_to_hit(context: Context, faults: Faults, node: str, actor: str) -> bool:
+    """Return whether a node has the actor, or any if ``actor`` is empty, with child processes if a fault needs them."""
+    plan = {"actor": actor, "children": faults.kills_children}
+    return bool(call_on_node(context.lab, node, find_victims, plan)["processes"])
+
+
+def sleep_until_elapsed(start_time: float, duration: timedelta) -> None:
+    """Sleep until ``duration`` has passed since the monotonic time ``start_time``."""
+    time.sleep(max(0.0, start_time + duration.total_seconds() - time.monotonic()))
+
+
+def sleep_for_fault_duration(faults: Sequence[Fault], duration: timedelta) -> None:
+    """Sleep until all faults have been in full effect for ``duration``, on all their targets."""
+    sleep_until_elapsed(max(max(fault.effective_at.values()) for fault in faults), duration)
+
+
+def inject_and_heal(
+    context: Context,
+    faults: Faults,
+    target: Target,
+    duration: timedelta,
+    options: FaultOptions,
+    run_during_fault: Callable[[], object] = lambda: None,
+) -> list[recording.Fault]:
+    """Inject faults in parallel, keep them active for ``duration``, heal them, and return their records.
+
+    ``run_during_fault`` is called while the faults are active. The faults are not healed until that call returns.
+    ``faults`` may also include a rolling restart, which ignores ``duration`` and runs to completion. A node that is
+    lost for good stays off until `restore_lost_nodes`.
+
+    Raises GapError if a fault is not supported, ValueError if it cannot hit its target, and AssertionError if a
+    rolling restart fails.
+    """
+    if faults == NO_FAULT:
+        start_time = time.monotonic()
+        run_during_fault()
+        sleep_until_elapsed(start_time, duration)
+        return []
+    skip_if_any_fault_unsupported(context, faults)
+    options_by_fault = group_options_by_fault(faults.names, faults.add_actor_option(target, options))
+    if FaultKind.EVICTED in faults.names and context.rows.draft.fault and EVICTION_NOTE not in context.rows.draft.notes:
+        context.rows.add_notes(EVICTION_NOTE)
+    planned_injections = [
+        (name, fault_target.nodes(context.machines), fault_target)
+        for name, fault_target in faults.pair_with_targets(target)
+    ]
+    for name, nodes, _ in planned_injections:
+        if get_traits(name).place is Place.WORKER and not set(nodes) <= _list_worker_names(context):
+            raise ValueError(f"only a worker can be '{name}'; target one, or use 'power cut'")
+        context.notify_fault_observers(nodes)
+    injected_faults: list[Fault] = []
+
+    def inject_fault(name: str, nodes: list[str], fault_target: Target) -> None:
+        option_values = _get_dependency_fault_options(context, name, fault_target) | options_by_fault[name]
+        is_lasting = get_traits(name).stays_down
+        lease = duration + LASTING_FAULT_LEASE if is_lasting else duration
+        injected_faults.append(fault := inject_on_nodes(context, FaultKind(name), nodes, lease, option_values))
+        if is_lasting:
+            context.lasting_faults.append(fault)
+
+    with ThreadPoolExecutor() as pool:
+        rolling_restart_futures = [
+            pool.submit(_run_rolling_restart, context, nodes)
+            for name, nodes, _ in planned_injections
+            if name not in options_by_fault
+        ]
+        try:
+            # Faults on the same node are injected in turn, because each must verify its own effect.
+            target_nodes = [node for name, nodes, _ in planned_injections if name in options_by_fault for node in nodes]
+            with ThreadPoolExecutor(None if len(target_nodes) == len(set(target_nodes)) else 1) as injection_pool:
+                for future in [
+                    injection_pool.submit(inject_fault, name, nodes, fault_target)
+                    for name, nodes, fault_target in planned_injections
+                    if name in options_by_fault
+                ]:
+                    future.result()
+            run_during_fault()
+            if injected_faults:
+                sleep_for_fault_duration(injected_faults, duration)
+        finally:
+            faults_to_heal = [fault for fault in injected_faults if not get_traits(fault.kind).stays_down]
+            _heal_together(context, faults_to_heal)
+        restore_dependencies(context)
+        healed_at = time.monotonic()
+        fault_records = [
+            recording.Fault(
+                fault.id,
+                fault.kind.value,
+                fault.targets,
+                injected=min(fault.injected_at.values()),
+                effective=max(fault.effective_at.values()),
+                healed=healed_at if fault in faults_to_heal else None,
+            )
+            for fault in injected_faults
+        ]
+        return [*fault_records, *(restart_future.result() for restart_future in rolling_restart_futures)]
+
+
+def restore_lost_nodes(context: Context) -> None:
+    """Power on the nodes that the current row has lost for good."""
+    for fault in list(context.lasting_faults):
+        context.lasting_faults.remove(fault)
+        fault.heal()
+
+
+def inject_on_nodes(
+    context: Context, kind: FaultKind, nodes: Sequence[str], duration: timedelta, options: FaultOptions
+) -> Fault:
+    """Inject a fault into the given nodes immediately.
+
+    If the fault has an option for the GCS port or Ray's temp directory, that option defaults to the value in the
+    cluster's configuration.
+    """
+    defaults_from_config = {
+        "gcs port": context.cluster.config.get("head.head_port"),
+        "temp dir": context.ray_directory(nodes[0]),
+    }
+    option_values = {
+        option.name: defaults_from_config[option.of_cluster] for option in kind_of(kind).options if option.of_cluster
+    }
+    option_values |= group_options_by_fault([kind.value], options)[kind.value]
+    return inject(context.lab, kind, *nodes, duration=duration.total_seconds() or None, **option_values)
+
+
+def _get_dependency_fault_options(context: Context, fault: str, target: Target) -> dict[str, object]:
+    """Return the fault options that select the process or port of the targeted dependency server.
+
+    The options are needed because one node can run several servers.
+    """
+    servers = get_targeted_dependencies(context, target)
+    if len(servers) != 1:
+        return {}
+    if fault == FaultKind.PORT_CUT:
+        return {"port": servers[0].dependency.port}
+    kind = kind_of(fault)
+    takes_name = kind.traits.place is Place.DEPENDENCY and any(option.name == "name" for option in kind.options)
+    return {"name": servers[0].dependency.name} if takes_name else {}
+
+
+def _run_rolling_restart(context: Context, nodes: list[str]) -> recording.Fault:
+    workers = [node for node in nodes if context.lab.node(node).role != "head"]
+    if not workers:
+        raise ValueError(f"a {ROLLING_RESTART} restarts only workers; target 'all workers', or one of them")
+    start_time = time.monotonic()
+    result = context.cluster.workers.restart_workers(
+        names=workers, rolling=True, wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS)
+    )
+    if not result.success:
+        raise make_operation_error(f"'{result.operation}' failed:\n{result.message}", result)
+    return recording.Fault("", ROLLING_RESTART, tuple(workers), start_time, healed=time.monotonic())
