@@ -1,4 +1,4 @@
-"""The base class for groups of keywords."""
+"""The base classes for groups of keywords."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 from robot.api import logger
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_apps.session import ApplicationSession
 from sage_cluster import OperationResult
 from sage_cluster.operations.journal import JournalEvent
 from sage_harness.context import Context
@@ -116,3 +117,11 @@ class Component:
         logger.info(
             render_links(f"{node}: status {status}", {output_path.name: f"commands/{output_path.name}"}), html=True
         )
+
+
+class ApplicationComponent(Component):
+    """A group of keywords that also use the state of the applications."""
+
+    def __init__(self, session: ApplicationSession) -> None:
+        super().__init__(session.context)
+        self.session = session

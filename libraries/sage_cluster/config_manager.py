@@ -268,12 +268,7 @@ class ConfigManager:
             # Stat before reading: a change in between then causes a second read, never a stale result.
             file_version = get_file_version(self._path)
             if self._cache_entry is None or not file_version or self._cache_entry[0] != file_version:
-                text = read_text(self._path)
-                if is_ini_inventory(text):
-                    raise make_foreign_format_error(self._path, "ansible")
-                document = parse(self._path, text)
-                config = validate_document(self._path, document).with_default_token(get_default_token_path(self._path))
-                self._cache_entry = (file_version, document, config)
+                self._cache_entry = (file_version, *parse_config(self._path, read_text(self._path)))
             return self._cache_entry[1:]
 
     def _pin_worker_names_before_removal(self, worker: Worker) -> None:
@@ -356,6 +351,14 @@ class ConfigManager:
         # The copy expands YAML aliases, so that changing one value cannot change another.
         data: ConfigData = to_plain_data(document.data, self._path)
         return data
+
+
+def parse_config(path: Path, text: str) -> tuple[Document, Config]:
+    """Parse and validate ``text`` as if the configuration file at ``path`` held it. Raises ConfigError."""
+    if is_ini_inventory(text):
+        raise make_foreign_format_error(path, "ansible")
+    document = parse(path, text)
+    return document, validate_document(path, document).with_default_token(get_default_token_path(path))
 
 
 def _locate_worker_lists(data: ConfigData) -> list[tuple[ConfigData, str]]:

@@ -10,12 +10,10 @@ from traceback import walk_tb
 from robot.api import SkipExecution
 from robot.errors import ExecutionStatus  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_apps.judge.judge import WorkloadEvaluation
 from sage_cluster import OperationResult
 from sage_cluster.errors import SageError
 from sage_harness.context import Context
 from sage_harness.managers.choice import DEFAULT_MANAGER_MODULE, get_selected_manager
-from sage_harness.observers.host_stall import StallMonitor
 from sage_lab import LabError, UnknownNodeError
 from sage_lab.faults import FaultNotEffectiveError
 from sage_lab.state import is_lab_complete
@@ -23,7 +21,6 @@ from sage_results.recording.verdict import (
     DeadlineError,
     InconclusiveError,
     InfraError,
-    WrongResultError,
 )
 
 TIMEOUT_MESSAGE_PATTERN = re.compile(
@@ -38,11 +35,6 @@ Outside managers may have only text. Ours say in their errors and results whethe
 MIN_STARVED_FRACTION_OF_STEP = 0.4
 """The minimum fraction of a step's duration that CPU starvation must cover to explain its timeout."""
 MIN_CPU_STARVED_SECONDS = 0.5
-MIN_CPU_STARVED_FRACTION_OF_STALL = 0.1
-"""The minimum fraction of a stall that CPU starvation must cover to count as its cause.
-
-Shorter starvation is ignored, because the controller itself competes with the lab for the CPU.
-"""
 
 
 def classify_error(error: Exception) -> Exception:
@@ -82,51 +74,11 @@ def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_
         MIN_CPU_STARVED_SECONDS, MIN_STARVED_FRACTION_OF_STEP * elapsed_seconds
     ):
         return error
-    return _make_starvation_error(error, starved_seconds, elapsed_seconds)
+    return make_starvation_error(error, starved_seconds, elapsed_seconds)
 
 
-def reclassify_starved_workload(error: Exception, evaluation: WorkloadEvaluation, monitor: StallMonitor) -> Exception:
-    """Convert a workload's ``error`` to InfraError if the workload failed only because the lab got too little CPU.
-
-    The error is converted if every violation is a stall that would have stayed within its time limit without the CPU
-    starvation, or if only time limits were missed and the lab was starved for much of each stall. Failing that, a
-    service's stall that is too long even without the starvation gives a WrongResultError, which nothing excuses later.
-    Otherwise, ``error`` is returned unchanged.
-    """
-    violations = evaluation.violations
-    if all(violation.is_time_limit_violation for violation in violations):
-        # Heavy load costs more than the measured time: it also slows down a lab that runs, and the requests' sender.
-        errors = [
-            reclassify_if_cpu_starved(
-                error, stall.seconds - monitor.subtract_lost_time(stall.start_time, stall.seconds), stall.seconds
-            )
-            for violation in violations
-            if (stall := violation.stall)
-        ]
-        if errors and error not in errors:
-            return errors[0]
-    if evaluation.history.http_workload_names and any(
-        monitor.subtract_lost_time(stall.start_time, stall.seconds) > stall.limit_seconds
-        for violation in violations
-        if (stall := violation.stall)
-    ):
-        return WrongResultError(str(error))
-    classified_error = error
-    for violation in violations:
-        if (stall := violation.stall) is None:
-            return error
-        starved_seconds = stall.seconds - monitor.subtract_lost_time(stall.start_time, stall.seconds)
-        if starved_seconds < max(
-            stall.seconds - stall.limit_seconds,
-            MIN_CPU_STARVED_SECONDS,
-            MIN_CPU_STARVED_FRACTION_OF_STALL * stall.seconds,
-        ):
-            return error
-        classified_error = _make_starvation_error(error, starved_seconds, stall.seconds)
-    return classified_error
-
-
-def _make_starvation_error(error: Exception, starved_seconds: float, elapsed_seconds: float) -> InfraError:
+def make_starvation_error(error: Exception, starved_seconds: float, elapsed_seconds: float) -> InfraError:
+    """Return an InfraError that blames ``error`` on the time for which the lab got no CPU."""
     message = textwrap.indent(str(error), "    ")  # so that the verdict does not classify each part separately
     return InfraError(
         f"a deadline was missed while this machine withheld the CPU from the lab for {starved_seconds:.1f} of "

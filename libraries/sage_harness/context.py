@@ -7,15 +7,13 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Protocol
 
 from packaging.version import Version
 from robot.api import logger
 from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
-from sage_apps.dependencies.server import DependencyServer
-from sage_apps.search.search_space import SupportsFaultSearch
-from sage_apps.warm.warm_lab import WarmLab
-from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, DeploymentManager, OperationResult, SageError
+from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, DeploymentManager, OperationResult
 from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_harness.cleanups import CleanupStack
@@ -28,20 +26,29 @@ from sage_harness.managers.choice import create_cluster_manager, get_selected_ma
 from sage_harness.membership import ClusterMachines, ClusterMembership
 from sage_harness.not_checked import Omissions
 from sage_harness.observers.host_stall import StallMonitor
-from sage_harness.observers.log_search import LogOffsets
 from sage_harness.observers.process_table import RayStateByNode, snapshot_nodes
 from sage_harness.observers.ray_watch import RayNodeMonitor, query_lab_nodes_from_dashboard
 from sage_harness.observers.residue_check import ResidueCheck
 from sage_harness.observers.row_recorder import RowRecorder
 from sage_harness.observers.timeline import Timeline
 from sage_harness.settings.odd_configuration import NO_RANDOMIZATION_SEED, randomize_config
-from sage_harness.waiting import scale_seconds, set_slowdown
+from sage_harness.vocabulary.target import Target
+from sage_harness.waiting import set_slowdown
 from sage_lab import Lab
 from sage_lab.faults import Fault
 
-STOP_LOCK_TIMEOUT_SECONDS = 60.0
 TOKEN_MODE_ASSIGNMENT = "RAY_AUTH_MODE=token"  # noqa: S105 - Ray's switch, not a token
 TOKEN_FILE_NAME = "ray-token"  # noqa: S105 - a file's name
+
+
+class FaultHook(Protocol):
+    """Servers outside the cluster that faults can hit, such as an application's database."""
+
+    def get_fault_options(self, fault: str, target: Target) -> dict[str, object]:
+        """Return the options that aim a fault at the targeted server. Raises ValueError for an unknown server."""
+
+    def restore_after_healing(self) -> None:
+        """Restart the servers that a healed fault has killed."""
 
 
 class Context:
@@ -61,8 +68,6 @@ class Context:
         """The messages of the tests that failed in this run."""
         self.owns_lab = True
         """True if this test run created the lab and is therefore responsible for removing it."""
-        self.warm: WarmLab | None = None
-        """The lab's state, if this run keeps the lab warm."""
         self.lab_description = ""
         """A line of text with the lab's name, provider, acceleration, kernel, Ray version and nodes."""
         self.lab_environment: dict[str, str] = {}
@@ -70,25 +75,19 @@ class Context:
         self.expected_nodes: list[str] = []
         """The names of the nodes that this test run requested. A lab that already existed may lack some of them."""
         self.cleanups = CleanupStack()
-        self.secret_erasers: list[Callable[[], None]] = []
-        """Callbacks that erase the secrets of this run's applications from the nodes."""
+        self.before_detach: list[Callable[[], None]] = []
+        """Callbacks that run whenever the lab is about to be detached, while its nodes can still be reached."""
         self.residue = ResidueCheck()
         self.fault_observers: list[Callable[[Sequence[str]], None]] = []
         """Callbacks that are called with the names of the target nodes just before a fault is injected."""
+        self.fault_hooks: list[FaultHook] = []
         self.take_evidence: Callable[[], None] = lambda: None
         """Saves the nodes' state. A keyword that is about to fail calls this before it heals its faults."""
         self.lasting_faults: list[Fault] = []
         """The faults that keep their nodes off until the work of the current row has ended."""
         self.ssh_faults: list[Fault] = []
         """The faults of SSH that keywords have injected. Some may have been healed since."""
-        self.application_logs = LogOffsets()
-        """The positions that the log files had reached when the current application started."""
-        self.applications: list[SupportsFaultSearch] = []
-        """The jobs and services of the current test and suite, oldest first."""
-        self.dependencies: dict[str, DependencyServer] = {}
         self._lab: Lab | None = None
-        self.requested_packages: dict[tuple[str, ...], list[str]] = {}
-        """Maps the deployed requirements to the requirements that applications asked for."""
         self._cluster: ClusterManager | None = None
         self._membership: ClusterMembership | None = None
         self._stall_monitor: StallMonitor | None = None
@@ -173,12 +172,14 @@ class Context:
         config_seed: str = NO_RANDOMIZATION_SEED,
         ray_env_assignment: str = "",
         max_workers: int | None = None,
+        *,
+        is_warm: bool = False,
     ) -> None:
         """Start using a lab: enter its network namespace, and create the cluster manager.
 
         ``config_seed`` is the seed for randomizing the cluster's settings. ``ray_env_assignment`` sets one environment
         variable for Ray on all nodes, in the form ``NAME=value``. Workers beyond ``max_workers`` are removed from the
-        cluster's configuration.
+        cluster's configuration. ``is_warm`` says that a later run may take the cluster over.
         """
         start_host_namespace_thread()
         lab.enter()
@@ -189,10 +190,7 @@ class Context:
         logger.info(f"lab {self.lab_description}", also_console=True)
         self._config_backup = ConfigBackup(lab.config_path)
         self._cluster = create_cluster_manager(lab.config_path, self.timeline.record_node_state)
-        if self.warm:
-            randomize_config(self._cluster.config, config_seed or self.warm.record.seed, is_warm=True)
-        else:
-            randomize_config(self._cluster.config, config_seed)
+        randomize_config(self._cluster.config, config_seed, is_warm=is_warm)
         surplus_workers = [] if max_workers is None else self._cluster.config.get_workers_ssh_hosts()[max_workers:]
         for host, port in surplus_workers:
             self._cluster.config.remove_worker_ssh_host(host, port)
@@ -292,30 +290,13 @@ class Context:
         if hasattr(self.cluster, "supervision"):
             self.supervision.end()
 
-    def erase_secrets(self) -> None:
-        """Erase the applications' secrets from the nodes, if there are any.
-
-        The cluster is stopped first, because the GCS holds exceptions and pickled code, which may contain them.
-        """
-        erasers, self.secret_erasers = self.secret_erasers, []
-        if not erasers:
-            return
-        try:
-            result = self.cluster.stop_cluster(wait=scale_seconds(STOP_LOCK_TIMEOUT_SECONDS))
-            problem = "" if result.success else result.message
-        except SageError as error:
-            problem = str(error)
-        if problem:
-            logger.warn(f"Ray may still hold the application's secrets: {problem}; take the lab down if it stays up")
-        for erase in erasers:
-            erase()
-
     def detach_lab(self, *, keep_cluster_running: bool = False) -> None:
         """Detach from the lab and close all connections to it.
 
         The lab's original configuration file is restored, unless ``keep_cluster_running`` is true.
         """
-        self.erase_secrets()
+        for callback in self.before_detach:
+            callback()
         backup, self._config_backup = self._config_backup, None
         if backup and keep_cluster_running:
             backup.leave_to_next_run()
@@ -328,7 +309,7 @@ class Context:
                 monitor.stop()
         if self._lab:
             self._lab.disconnect()
-        self._lab = self._cluster = self._membership = self._ray_node_monitor = self._stall_monitor = self.warm = None
+        self._lab = self._cluster = self._membership = self._ray_node_monitor = self._stall_monitor = None
         set_slowdown(1.0)
 
     def _skip_unless_manager_has(self, attribute_name: str) -> None:

@@ -17,6 +17,7 @@ from sage_apps.services import answers, balancer, probe, scenario
 from sage_apps.services.read_back import WriteVerifier
 from sage_apps.services.request_mix import RequestMix
 from sage_apps.services.scenario import ServiceScenario, ServiceUnderTest
+from sage_apps.session import ApplicationSession
 from sage_apps.workloads import runner as work
 from sage_harness.vocabulary.faults import Faults
 from sage_harness.vocabulary.moment import NO_DELAY
@@ -119,9 +120,9 @@ def run_row(
     monkeypatch.setattr(scenario, "describe_idle_target", lambda *_: idle_message)
     faults = []
     context = MagicMock(is_supervised=False, fault_observers=[], get_results_directory=lambda: tmp_path)
-    context.dependencies = (
-        {"db": MagicMock(node=SimpleNamespace(name=store, cluster_address=""))} if has_dependency else {}
-    )
+    session = ApplicationSession(context)
+    if has_dependency:
+        session.dependencies["db"] = MagicMock(node=SimpleNamespace(name=store, cluster_address=""))
     context.lab.keeps_unsynced_writes = is_container
     context.machines = [SimpleNamespace(name="head", role="head")]
     context.timeline.test_start_time = time.monotonic()
@@ -157,7 +158,7 @@ def run_row(
         deployment.staged_application.has_written_shared_files = False
         mix = RequestMix({"rate": 1, **arguments}, tmp_path)
         service = ServiceUnderTest(
-            context, deployment, mix, WriteVerifier(mix.templates_with_read_back, deployment.make_balancer())
+            session, deployment, mix, WriteVerifier(mix.templates_with_read_back, deployment.make_balancer())
         )
         row = ScenarioRow(Faults(fault), Target("head"), timedelta(0), "", NO_DELAY, {})
         return ServiceScenario(service, row, list(map(Promise.parse, promises)), None, row.target).run(None)

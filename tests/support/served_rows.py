@@ -10,6 +10,7 @@ from sage_apps.judge.judge import evaluate_history
 from sage_apps.services import survival
 from sage_apps.services.request_mix import RequestMix
 from sage_apps.services.serve_status import ServeStatus
+from sage_apps.session import ApplicationSession
 from sage_results.recording.events import Event
 from sage_results.recording.recording import Fault
 
@@ -74,5 +75,7 @@ def serve_without_a_lab(library, replicas: int = 1, has_advice: bool = True):
     if not has_advice:
         patch.object(ServeStatus, "suggest_settings", return_value=[]).start()
     context = MagicMock(rows=library.context.rows)
-    service = survival.ServedApplication(context, None, RequestMix({}, Path()), timedelta(minutes=1))
+    service = survival.ServedApplication(
+        ApplicationSession(context), None, RequestMix({}, Path()), timedelta(minutes=1)
+    )
     library.keywords["service_should_survive"].__self__._services.append(service)

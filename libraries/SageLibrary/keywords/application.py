@@ -11,7 +11,6 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_apps.dependencies.definition import Dependency, create_dependency
-from sage_apps.dependencies.servers import start_dependency
 from sage_apps.spec.sources import resolve_requirements, split_comma_separated
 from sage_apps.staging.packages import install_requirements
 from sage_apps.staging.staging import list_cluster_nodes
@@ -26,7 +25,7 @@ from sage_harness.waiting import wait_until
 from sage_lab.model import SPARE
 from sage_lab.providers import Machine
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.component import Component
+from SageLibrary.component import ApplicationComponent
 from SageLibrary.tags import CHECK_TAG
 
 EVERY_NODE = Target("every node")
@@ -65,7 +64,7 @@ def _check_text_is_not_empty(arguments: Mapping[str, Any]) -> None:
         raise ValueError("the text is empty, and every log would contain it")
 
 
-class ApplicationKeywords(Component):
+class ApplicationKeywords(ApplicationComponent):
     """Requirements, resources, logs and metrics."""
 
     @keyword
@@ -78,7 +77,7 @@ class ApplicationKeywords(Component):
 
         | Install Requirements | etl/requirements.txt | ray[serve] |
         """
-        install_requirements(self.context, _parse_requirements({"requirements": requirements}))
+        install_requirements(self.session, _parse_requirements({"requirements": requirements}))
 
     @keyword
     @with_argument_check(_check_dependency_arguments)
@@ -103,7 +102,7 @@ class ApplicationKeywords(Component):
         | Start Dependency | postgresql | init=orders/schema.sql |
         | Start Dependency | cache | command=memcached -l $HOST -p $PORT | port=11211 |
         """
-        start_dependency(self.context, create_dependency(name, command, port, init), node, timeout)
+        self.session.dependencies.start(create_dependency(name, command, port, init), node, timeout)
 
     @keyword
     @with_argument_check(_parse_worker_settings)
@@ -133,7 +132,7 @@ class ApplicationKeywords(Component):
 
         | Log Should Contain | resumed from checkpoint | within=30 s |
         """
-        log_offsets, find_nodes = self.context.application_logs, self._make_node_finder(target)
+        log_offsets, find_nodes = self.session.logs, self._make_node_finder(target)
 
         def find_first_match() -> str:
             matches = (
@@ -167,7 +166,7 @@ class ApplicationKeywords(Component):
 
         | Metric Should Be | ray_serve_num_http_requests_total{route="/price"} | at least 10 | within=30 s |
         """
-        if self.context.warm and self.context.warm.has_reused_serve and str(metric).startswith("ray_serve_"):
+        if self.session.warm and self.session.warm.has_reused_serve and str(metric).startswith("ray_serve_"):
             raise InconclusiveError(
                 f"Serve was kept warm, so {metric} may count earlier services too; check it without KEEP_LAB"
             )

@@ -27,7 +27,7 @@ from sage_harness.steps.faults import inject_on_nodes
 from sage_harness.vocabulary.workload import Workload
 from sage_lab.faults import FaultKind, FaultNotEffectiveError, heal_all, kind_of
 from sage_results.recording.verdict import InconclusiveError, Outcome
-from SageLibrary.component import Component
+from SageLibrary.component import ApplicationComponent
 from SageLibrary.tags import make_fault_tags
 
 RERUNS_PER_FAULT_SCHEDULE = 3
@@ -42,7 +42,7 @@ def _format_steps(schedule: FaultSchedule, promises: tuple[Promise, ...]) -> str
     return schedule.to_robot_steps(list(map(str, promises)))
 
 
-class ExplorationKeywords(Component):
+class ExplorationKeywords(ApplicationComponent):
     """Exploration."""
 
     @keyword(tags=make_fault_tags("faults at random"))
@@ -127,7 +127,7 @@ class ExplorationKeywords(Component):
     def _run_schedule(self, schedule: FaultSchedule, promises: tuple[Promise, ...]) -> ScenarioAttempt[FaultSchedule]:
         """Run the workloads, inject the faults in ``schedule``, and check the conditions in ``promises``."""
         workload = Workload.parse(", ".join(schedule.work))
-        evaluation = WorkloadRunner(self.context).run_under_faults(
+        evaluation = WorkloadRunner(self.session).run_under_faults(
             workload, promises, lambda: self._inject_planned_faults(schedule)
         )
         if evaluation.violations:

@@ -11,7 +11,6 @@ from robot.api import logger
 from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
-from sage_apps.dependencies.servers import restore_dependencies
 from sage_cluster import NodeState
 from sage_cluster.supervision.incidents import UNHEALTHY_STATES
 from sage_harness.context import Context
@@ -23,6 +22,7 @@ from sage_harness.steps.faults import (
     inject_in_turn,
     inject_on_nodes,
     keep_injected,
+    restore_after_healing,
     restore_lost_nodes,
     sleep_for_fault_duration,
 )
@@ -351,7 +351,7 @@ class FaultKeywords(Component):
         """
         for fault in heal_all(self.context.lab):
             logger.info(f"healed: {fault.kind.value} on {', '.join(fault.targets)}")
-        restore_dependencies(self.context)
+        restore_after_healing(self.context)
 
     @keyword(tags=make_fault_tags("raylet killed"))
     def simulate_failure(self, worker: NodeName) -> None:

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 from robot.api.deco import keyword
 
-from sage_apps.workloads.driver import Driver, ProgramProgress, ProgramResult
+from sage_apps.driver import Driver, ProgramProgress, ProgramResult
 from sage_cli.data import find_data_path
 from sage_harness.context import Context
 from sage_harness.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address

@@ -9,11 +9,11 @@ from robot.api import TypeInfo, logger
 from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_apps import warm_lab
+from sage_apps.session import ApplicationSession
+from sage_apps.staging.keeping import keep_cluster, leave_warm_lab
 from sage_apps.staging.leftovers import list_own_files
-from sage_apps.warm import warm_lab
-from sage_apps.warm.keeping import keep_cluster, leave_warm_lab
 from sage_cluster import SageError
-from sage_harness.context import Context
 from sage_harness.labs import keep_lab, lab_choice
 from sage_harness.settings import lean_ray
 from sage_harness.settings.odd_configuration import NO_RANDOMIZATION_SEED
@@ -22,7 +22,7 @@ from sage_harness.vocabulary.node_name import NodeName
 from sage_harness.waiting import scale_seconds
 from sage_lab import Capability
 from sage_lab.model import list_topology_nodes
-from SageLibrary.component import Component
+from SageLibrary.component import ApplicationComponent
 from SageLibrary.tags import make_fault_tags
 
 DEFAULT_WORKER_COUNT = 2
@@ -42,11 +42,11 @@ RESTORE_PYTHON_SCRIPT = (
 )
 
 
-class LabKeywords(Component):
+class LabKeywords(ApplicationComponent):
     """Lab."""
 
-    def __init__(self, context: Context) -> None:
-        super().__init__(context)
+    def __init__(self, session: ApplicationSession) -> None:
+        super().__init__(session)
         self._active_suite_count = 0
         self._sharing_suite: tuple[int, int] | None = None
         """The depth of the suite that shares its cluster, and the number of failed tests before that suite."""
@@ -88,20 +88,25 @@ class LabKeywords(Component):
             lab_choice.give_pabot_process_its_own_lab()
             workers = workers or int(BuiltIn().get_variable_value("${WORKER COUNT}", DEFAULT_WORKER_COUNT))
             topology = lab_choice.choose_topology(workers)
-            lab, self.context.owns_lab, self.context.warm = warm_lab.open_lab(topology)
+            lab, self.context.owns_lab, self.session.warm = warm_lab.open_lab(topology)
             self.context.expected_nodes = [node.name for node in list_topology_nodes(topology)]
             uses_existing_machines = lab.provider == "static"
             if uses_existing_machines:
                 lab_choice.require_root(lab, owns_lab=self.context.owns_lab)
             # Existing machines may not allow random ports.
             default_config_seed = NO_RANDOMIZATION_SEED if uses_existing_machines else ""
+            config_seed, warm = (
+                str(BuiltIn().get_variable_value("${CONFIGURATION}", default_config_seed)),
+                self.session.warm,
+            )
             self.context.attach_lab(
                 lab,
-                str(BuiltIn().get_variable_value("${CONFIGURATION}", default_config_seed)),
+                config_seed or (warm.record.seed if warm else ""),
                 str(BuiltIn().get_variable_value("${RAY ENVIRONMENT}", "")),
                 None if uses_existing_machines else topology.workers,
+                is_warm=warm is not None,
             )
-            if (warm := self.context.warm) and not warm.record.own_files:
+            if warm and not warm.record.own_files:
                 warm.record.own_files = list_own_files(self.context)
         self.skip_if_test_would_harm_neighbours()
         previous_config = self.context.lab.config_path.read_bytes() if self._is_cluster_left_running else None
@@ -111,7 +116,7 @@ class LabKeywords(Component):
             self._make_ray_lean()
         self._sharing_suite = (
             (self._active_suite_count, len(self.context.failures))
-            if shared and is_own_manager and not self.context.warm
+            if shared and is_own_manager and not self.session.warm
             else None
         )
         self._is_cluster_left_running = False
@@ -151,11 +156,11 @@ class LabKeywords(Component):
             self.context.cleanups.close_scope()
             if self._is_cluster_left_running:
                 self.context.stop_supervisor()
-            elif not (self.context.warm and self.context.has_lab and keep_cluster(self.context, self.context.warm)):
+            elif not (self.session.warm and self.context.has_lab and keep_cluster(self.session, self.session.warm)):
                 self._stop_cluster()
         finally:
-            if self._active_suite_count <= 0 and self.context.has_lab and self.context.warm:
-                leave_warm_lab(self.context, self.context.warm)
+            if self._active_suite_count <= 0 and self.context.has_lab and self.session.warm:
+                leave_warm_lab(self.session, self.session.warm)
             elif self._active_suite_count <= 0 and self.context.has_lab:
                 lab = self.context.lab
                 self.context.detach_lab()

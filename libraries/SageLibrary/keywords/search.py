@@ -19,7 +19,7 @@ from sage_harness.vocabulary.faults import NO_FAULT, Faults
 from sage_harness.vocabulary.moment import NO_DELAY
 from sage_harness.vocabulary.row import ScenarioRow
 from sage_harness.vocabulary.target import Target
-from SageLibrary.component import Component
+from SageLibrary.component import ApplicationComponent
 from SageLibrary.tags import make_fault_tags
 
 UNSPECIFIED_FAULTS = Faults()
@@ -32,7 +32,7 @@ def _check_search_arguments(arguments: Mapping[str, Any]) -> None:
         validate_upgrade_argument(arguments["upgrade"])
 
 
-class SearchKeywords(Component):
+class SearchKeywords(ApplicationComponent):
     """Searching for faults that break your application."""
 
     @keyword(tags=make_fault_tags())
@@ -57,9 +57,9 @@ class SearchKeywords(Component):
 
         | Application Should Survive Random Faults | 10 minutes | lose no write | seed=1 |
         """
-        if not self.context.applications:
+        if not self.session.applications:
             raise AssertionError("there is no application; use 'Submit Job' or 'Serve Application' first")
-        application = self.context.applications[-1]
+        application = self.session.applications[-1]
         is_job = isinstance(application, SubmittedJob)
         if is_job and upgrade:
             raise ValueError("upgrade= applies only to a service; remove it")

@@ -11,17 +11,17 @@ from robot.api.deco import keyword
 from sage_apps.judge.promise import Promise
 from sage_apps.services.request_mix import RequestMix, check_rate
 from sage_apps.services.survival import ServedApplication
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.secrets import check_environment
 from sage_apps.spec.service import Service, validate_upgrade_argument
 from sage_apps.spec.sources import parse_env_assignments
-from sage_harness.context import Context
 from sage_harness.vocabulary.checks import check_fault_arguments, with_argument_check
 from sage_harness.vocabulary.faults import Faults
 from sage_harness.vocabulary.http_call import HttpCall
 from sage_harness.vocabulary.moment import NO_DELAY, Moment
 from sage_harness.vocabulary.row import ScenarioRow
 from sage_harness.vocabulary.target import Target
-from SageLibrary.component import Component
+from SageLibrary.component import ApplicationComponent
 from SageLibrary.tags import make_fault_tags
 
 DEFAULT_REQUEST = HttpCall()
@@ -48,14 +48,14 @@ def _check_fault_and_upgrade_arguments(arguments: Mapping[str, Any]) -> None:
         check_rate(arguments["rate"])
 
 
-class ServiceKeywords(Component):
+class ServiceKeywords(ApplicationComponent):
     """Your own service.
 
     These keywords take any Ray Serve application, unchanged. ``sage-test try`` runs them without a suite.
     """
 
-    def __init__(self, context: Context) -> None:
-        super().__init__(context)
+    def __init__(self, session: ApplicationSession) -> None:
+        super().__init__(session)
         self._services: list[ServedApplication] = []
 
     @keyword
@@ -105,7 +105,7 @@ class ServiceKeywords(Component):
         request_mix.load_secrets()
         for previous_service in self._services:
             previous_service.shut_down()
-        self._services.append(ServedApplication(self.context, service, request_mix, timeout))
+        self._services.append(ServedApplication(self.session, service, request_mix, timeout))
         self.context.cleanups.add(self._services.pop)
 
     @keyword(tags=make_fault_tags())

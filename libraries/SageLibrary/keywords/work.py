@@ -7,8 +7,8 @@ from datetime import timedelta
 from robot.api.deco import keyword
 
 from sage_apps.judge.promise import Promise
+from sage_apps.session import ApplicationSession
 from sage_apps.workloads.runner import WorkloadRunner
-from sage_harness.context import Context
 from sage_harness.steps.faults import skip_if_any_fault_unsupported
 from sage_harness.vocabulary.checks import check_fault_arguments, with_argument_check
 from sage_harness.vocabulary.faults import Faults
@@ -16,20 +16,20 @@ from sage_harness.vocabulary.moment import NO_DELAY, Moment
 from sage_harness.vocabulary.row import ScenarioRow
 from sage_harness.vocabulary.target import Target
 from sage_harness.vocabulary.workload import Workload
-from SageLibrary.component import Component
+from SageLibrary.component import ApplicationComponent
 from SageLibrary.tags import CHECK_TAG, make_fault_tags
 
 
-class WorkloadKeywords(Component):
+class WorkloadKeywords(ApplicationComponent):
     """Workloads under faults.
 
     A workload is a program in ``resources/workloads`` that sends requests to Ray. Every request is recorded, and
     checked when the workload ends.
     """
 
-    def __init__(self, context: Context) -> None:
-        super().__init__(context)
-        self._workload_runner = WorkloadRunner(context)
+    def __init__(self, session: ApplicationSession) -> None:
+        super().__init__(session)
+        self._workload_runner = WorkloadRunner(session)
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)

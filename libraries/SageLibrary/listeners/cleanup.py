@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from robot import result, running
 
 if TYPE_CHECKING:
-    from sage_harness.context import Context
+    from sage_apps.session import ApplicationSession
 
 
 class CleanupListener:
@@ -18,15 +18,15 @@ class CleanupListener:
 
     ROBOT_LISTENER_API_VERSION = 3
 
-    def __init__(self, context: Context) -> None:
-        self._context = context
+    def __init__(self, session: ApplicationSession) -> None:
+        self._session = session
 
     def start_test(self, _: running.TestCase, __: result.TestCase) -> None:
-        self._context.cleanups.open_scope()
+        self._session.context.cleanups.open_scope()
 
     def end_test(self, _: running.TestCase, __: result.TestCase) -> None:
-        self._context.cleanups.close_scope()
+        self._session.context.cleanups.close_scope()
 
     def close(self) -> None:
         """Erase the applications' secrets from a lab that no suite has torn down."""
-        self._context.erase_secrets()
+        self._session.erase_secrets()

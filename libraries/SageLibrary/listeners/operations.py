@@ -16,7 +16,7 @@ from sage_harness.observers.operation_check import (
 from sage_harness.observers.process_table import RayStateByNode
 
 if TYPE_CHECKING:
-    from sage_harness.context import Context
+    from sage_apps.session import ApplicationSession
 
 MAX_JOURNAL_EVENTS_TO_READ = 400
 EXTERNAL_CHANGE_EVENT_KINDS = {"decided", "repairing", "repaired", "simulated failure"}
@@ -26,8 +26,8 @@ EXTERNAL_CHANGE_EVENT_KINDS = {"decided", "repairing", "repaired", "simulated fa
 class OperationVerifier:
     """Verifies each cluster operation by inspecting all nodes. Mismatches are reported when the test ends."""
 
-    def __init__(self, context: Context) -> None:
-        self._context = context
+    def __init__(self, session: ApplicationSession) -> None:
+        self._session, self._context = session, session.context
         self._snapshot: RayStateByNode | None = None
         self._snapshot_time = self._operation_start_time = 0.0
         self._nodes_meant_to_run: frozenset[str] = frozenset()
@@ -37,7 +37,7 @@ class OperationVerifier:
 
     def record_state_before_operation(self) -> None:
         """Record the state of the nodes before an operation. The previous snapshot is reused if it is still valid."""
-        if (warm := self._context.warm) and (warm.record.config or warm.own_package_settings):
+        if (warm := self._session.warm) and (warm.record.config or warm.own_package_settings):
             return  # the keyword may first stop the kept cluster, so the state before its operation is unknown
         if self._snapshot is None:
             self._take_snapshot()

@@ -26,7 +26,7 @@ from SageLibrary.listeners.operations import OperationVerifier
 from SageLibrary.tags import CHECK_TAG, INJECTS_FAULT_TAG, OPERATION_TAG
 
 if TYPE_CHECKING:
-    from sage_harness.context import Context
+    from sage_apps.session import ApplicationSession
 
 ROBOT_TIMEOUT_MESSAGE_PATTERN = re.compile(
     r"(Setup failed:\s*)?"
@@ -49,11 +49,11 @@ class VerdictListener:
 
     ROBOT_LISTENER_API_VERSION = 3
 
-    def __init__(self, context: Context) -> None:
-        self._context = context
+    def __init__(self, session: ApplicationSession) -> None:
+        self._context = context = session.context
         self.account = AccountListener(context)
         self._residue_check = context.residue
-        self._operation_verifier = OperationVerifier(context)
+        self._operation_verifier = OperationVerifier(session)
         self._began_with_lab = False
         self._test_start_time = 0.0
         self._cleanup_count = 0

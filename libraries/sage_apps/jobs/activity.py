@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
 
-from sage_apps.workloads.driver import Driver
+from sage_apps.driver import Driver
 from sage_apps.workloads.running import parse_node_events
 from sage_harness.ray_processes import NON_APPLICATION_TITLE_PATTERN
 from sage_harness.waiting import scale_seconds

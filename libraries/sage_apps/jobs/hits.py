@@ -8,7 +8,6 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from sage_apps.dependencies.servers import (
-    get_targeted_dependencies,
     make_no_dependency_traffic_error,
 )
 from sage_apps.jobs.eviction import drop_components_that_ended, has_notice
@@ -22,7 +21,7 @@ from sage_apps.observers.components import (
     format_short_list,
 )
 from sage_apps.observers.fates import ActorOutcome
-from sage_harness.context import Context
+from sage_apps.session import ApplicationSession
 from sage_harness.vocabulary.faults import get_traits
 from sage_harness.vocabulary.row import ScenarioRow
 from sage_harness.vocabulary.target import NoSuchNodeError, Target
@@ -59,7 +58,7 @@ def _ends_tasks_at_once(fault: recording.Fault) -> bool:
 class FaultHits:
     """The faults of one run, beside the work that the run had at their time."""
 
-    context: Context
+    session: ApplicationSession
     row: ScenarioRow
     injection: FaultInjection
     run: JobRun
@@ -100,7 +99,7 @@ class FaultHits:
         """Return whether there are faults, and each of them met work on its targets."""
         return bool(faults) and all(
             self.run.activity.was_busy(
-                find_affected_nodes(self.context, fault.targets),
+                find_affected_nodes(self.session, fault.targets),
                 fault.injected - scale_seconds(ACTIVITY_LOOKBACK_SECONDS),
                 fault.injected,
             )
@@ -112,7 +111,7 @@ class FaultHits:
     def check_targets_were_busy(self) -> None:
         """Raise InconclusiveError, with the reason, unless the faults met work on their targets."""
         row, injection = self.row, self.injection
-        if not injection.faults and (dependency_servers := get_targeted_dependencies(self.context, row.target)):
+        if not injection.faults and (dependency_servers := self.session.dependencies.find_targeted(row.target)):
             raise make_no_dependency_traffic_error(dependency_servers[0])
         if not injection.faults and row.faults.hits_one_actor and not injection.was_target_found:
             raise make_no_actor_error(row)
@@ -153,7 +152,9 @@ class FaultHits:
             return all(
                 busy_nodes - {HEAD_NODE_NAME}
                 if part == BUSIEST_WORKER
-                else busy_nodes.intersection(find_affected_nodes(self.context, part.nodes(self.context.machines)))
+                else busy_nodes.intersection(
+                    find_affected_nodes(self.session, part.nodes(self.session.context.machines))
+                )
                 for part in self.row.target.parts
             )
         except NoSuchNodeError:

@@ -11,13 +11,10 @@ from functools import partial
 from robot.api import logger
 
 from sage_apps.command_check import DURING_FAULT_LABEL, run_check_command
-from sage_apps.dependencies.servers import (
-    get_dependency_environ,
-)
 from sage_apps.jobs.runner import RunningJob
+from sage_apps.session import ApplicationSession
 from sage_apps.staging.staging import list_cluster_nodes
 from sage_cli.waiting import Deadline, poll
-from sage_harness.context import Context
 from sage_harness.steps.faults import has_actor_to_hit, inject_and_heal
 from sage_harness.steps.health import await_all_reported_running
 from sage_harness.steps.moments import TriggerWaiter
@@ -51,22 +48,23 @@ class FaultInjection:
     """The same faults, grouped by the repetition that injected them."""
 
 
-def find_affected_nodes(context: Context, targets: Sequence[str]) -> Sequence[str]:
+def find_affected_nodes(session: ApplicationSession, targets: Sequence[str]) -> Sequence[str]:
     """Return the nodes that a fault on ``targets`` affects.
 
     A fault on the head or on a dependency server affects every node of the cluster.
     """
-    head_and_dependency_nodes = {"head", *(server.node.name for server in context.dependencies.values())}
+    head_and_dependency_nodes = {"head", *(server.node.name for server in session.dependencies.values())}
     if head_and_dependency_nodes.intersection(targets):
-        return [node.name for node in list_cluster_nodes(context)]
+        return [node.name for node in list_cluster_nodes(session.context)]
     return targets
 
 
 class JobFaultInjector:
     """Injects the faults of rows into the runs of one job. ``baseline_seconds`` is the job's time without faults."""
 
-    def __init__(self, context: Context, baseline_seconds: float, timeout_seconds: float) -> None:
-        self._context, self._baseline_seconds, self._timeout_seconds = context, baseline_seconds, timeout_seconds
+    def __init__(self, session: ApplicationSession, baseline_seconds: float, timeout_seconds: float) -> None:
+        self._session, self._context = session, session.context
+        self._baseline_seconds, self._timeout_seconds = baseline_seconds, timeout_seconds
 
     def inject_when_target_busy(self, row: ScenarioRow, injection: FaultInjection, job: RunningJob) -> None:
         """Inject the faults ``row.times`` times, or until the job ends. The nodes are repaired in between."""
@@ -101,7 +99,7 @@ class JobFaultInjector:
                 return True
             parts = (part for _, part in row.faults.pair_with_targets(target))
             nodes = find_affected_nodes(
-                self._context, [node for part in parts for node in part.nodes(self._context.machines)]
+                self._session, [node for part in parts for node in part.nodes(self._context.machines)]
             )
             if needs_checkpoint and not job.has_checkpoint_for(nodes, since):
                 return False
@@ -109,7 +107,7 @@ class JobFaultInjector:
 
         def run_check_during_fault() -> None:
             injection.during_fault_check_error = injection.during_fault_check_error or run_check_command(
-                row.check_during_fault, get_dependency_environ(self._context), DURING_FAULT_LABEL
+                row.check_during_fault, self._session.dependencies.get_environ(), DURING_FAULT_LABEL
             )
 
         if injection.delay_seconds and not row.is_moment_chosen and self._await_busy_target(job, injection):
@@ -120,7 +118,7 @@ class JobFaultInjector:
                 interval_seconds=scale_seconds(2 * TARGET_POLL_INTERVAL_SECONDS),
             )
             injection.find_target(job)  # discards the dependency traffic that occurred during the delay
-        with TriggerWaiter(self._context, self._context.application_logs).wait_for_trigger(
+        with TriggerWaiter(self._context, self._session.logs).wait_for_trigger(
             row.concurrent_operation, row.trigger, extra_timeout_seconds=self._baseline_seconds
         ):
             if target := self._await_busy_target(job, injection, is_ready):
@@ -161,7 +159,7 @@ class JobFaultInjector:
         except NoSuchNodeError:  # an actor that has not started yet
             return None
         affected_nodes_per_fault = [
-            find_affected_nodes(self._context, part.nodes(nodes)) for _, part in row.faults.pair_with_targets(target)
+            find_affected_nodes(self._session, part.nodes(nodes)) for _, part in row.faults.pair_with_targets(target)
         ]
         return (
             target

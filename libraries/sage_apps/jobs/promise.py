@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Self
 
+from sage_apps.driver import ProgramResult
 from sage_apps.jobs.result_files import ResultContent
 from sage_apps.judge.promise import Promise
 from sage_apps.observers.job_output import ANSI_ESCAPE_PATTERN, FORWARDED_LINE_PREFIX_PATTERN
-from sage_apps.workloads.driver import ProgramResult
 from sage_harness.vocabulary.choices import format_suggestion, normalise_name
 from sage_harness.vocabulary.times import parse_timedelta
 

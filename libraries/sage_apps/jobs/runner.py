@@ -14,6 +14,7 @@ from typing import Any
 from robot.api import logger
 
 from sage_apps.dependencies.server import DependencyServer
+from sage_apps.driver import STDERR_POLL_SECONDS, Driver, ProgramResult
 from sage_apps.jobs.activity import ActivityMonitor, NodeActivity
 from sage_apps.jobs.losses import OutcomeCounts
 from sage_apps.jobs.masking import mask_content, mask_file
@@ -21,9 +22,10 @@ from sage_apps.jobs.result_files import ResultContent
 from sage_apps.jobs.training import TRIAL_TITLE, TrainingHistory
 from sage_apps.jobs.verdict import JobRun
 from sage_apps.observers.components import HEAD_NODE_NAME, TASK_KIND, Placement, PlacementHistory
-from sage_apps.observers.gcs_watch import GcsMonitor
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.job import Job
 from sage_apps.spec.sources import SHARED_DIR_ENV_VAR
+from sage_apps.staging.gcs_watch import GcsMonitor
 from sage_apps.staging.leftovers import claim_idle_serve, clear_ray, is_gcs_running, kill_daemons
 from sage_apps.staging.packages import SITE_PACKAGES_DIRECTORY
 from sage_apps.staging.staging import (
@@ -35,7 +37,6 @@ from sage_apps.staging.staging import (
     list_cluster_nodes,
     start_gcs_monitor,
 )
-from sage_apps.workloads.driver import STDERR_POLL_SECONDS, Driver, ProgramResult
 from sage_cli.waiting import Deadline
 from sage_harness.context import Context
 from sage_harness.ray_processes import find_application_processes
@@ -110,11 +111,12 @@ class RunningJob:
 class JobRunner:
     """Copies a job's files and packages to the nodes, and runs the job."""
 
-    def __init__(self, context: Context, job: Job) -> None:
-        self._context, self._job = context, job
+    def __init__(self, session: ApplicationSession, job: Job) -> None:
+        self._session, self._context = session, session.context
+        self._job = job
         job_definition_text = " ".join([job.command, *job.result_file_patterns, *job.sources.environment.values()])
         self.staged_application = StagedApplication(
-            context, job.sources, needs_shared_directory=SHARED_DIR_ENV_VAR in job_definition_text
+            session, job.sources, needs_shared_directory=SHARED_DIR_ENV_VAR in job_definition_text
         )
         self.staged_application.environment.setdefault(
             "RAY_task_events_report_interval_ms", f"{1000 * scale_seconds(TASK_REPORT_INTERVAL_SECONDS):.0f}"
@@ -123,7 +125,7 @@ class JobRunner:
         self._saved_states: dict[DependencyServer, str] | None = None
         self._leftovers: Mapping[str, Any] | None = None
         """The last run's actors and placement groups in Ray, or None if there is no run to clear up after."""
-        context.cleanups.add(self._end_leftovers)
+        self._context.cleanups.add(self._end_leftovers)
 
     def run(self, on_started: Callable[[RunningJob], object], timeout_seconds: float) -> JobRun:
         """Start the job, call ``on_started``, and then wait up to ``timeout_seconds`` for the job to end.
@@ -131,8 +133,8 @@ class JobRunner:
         The job's output is saved even if the run is interrupted.
         """
         context = self._context
-        ensure_cluster_ready(context)
-        claim_idle_serve(context)
+        ensure_cluster_ready(self._session)
+        claim_idle_serve(self._session)
         self._reset_state()
         preexisting_pids_by_node = {
             node.name: set(find_application_processes(node)) for node in list_cluster_nodes(context)
@@ -148,7 +150,7 @@ class JobRunner:
                 command_environ={"_SAGE_TASK_REPORT_SECONDS": f"{scale_seconds(TASK_REPORT_WAIT_SECONDS):g}"},
                 result_patterns=list(map(self.staged_application.expand_variables, self._job.result_file_patterns)),
             )
-            context.application_logs.job_files = driver.output_paths
+            self._session.logs.job_files = driver.output_paths
             try:
                 on_started(RunningJob(context, driver, gcs_monitor, preexisting_pids_by_node, activity_monitor))
                 deadline = Deadline(timeout_seconds)
@@ -191,13 +193,13 @@ class JobRunner:
         if leftovers.get("actors") and is_gcs_running(context):
             kill_named_actors(context, leftovers["actors"])
         if leftovers.get("unnamed"):
-            clear_ray(context, leftovers["unnamed"])
+            clear_ray(self._session, leftovers["unnamed"])
 
     def _reset_state(self) -> None:
         """Undo what earlier runs have stored, so that their work cannot pass for that of the next run."""
         self._end_leftovers()
         if self._saved_states is None:
-            self._saved_states = {server: server.save_state() for server in self._context.dependencies.values()}
+            self._saved_states = {server: server.save_state() for server in self._session.dependencies.values()}
             return
         for server, name in self._saved_states.items():
             server.restore_state(name)
@@ -236,7 +238,7 @@ class JobRunner:
     def _save_results(self, result: ProgramResult) -> None:
         """Save the output and the result files of a run, and link them in the log."""
         output = result.output + result.errors
-        self._context.application_logs.job_output = output
+        self._session.logs.job_output = output
         self._context.timeline.record_output(f"job {self._job.command}", output)
         jobs_directory = self._context.get_results_directory() / "jobs"
         directory = jobs_directory / f"{len(list(jobs_directory.glob('*'))) + 1:03d}"

@@ -12,8 +12,6 @@ from robot.api import logger
 
 from sage_apps.command_check import AFTER_RECOVERY_LABEL, run_check_command
 from sage_apps.dependencies.servers import (
-    get_dependency_environ,
-    get_targeted_dependencies,
     make_traffic_detector,
 )
 from sage_apps.jobs.eviction import fit_notice, get_impact_time
@@ -44,9 +42,9 @@ from sage_apps.observers.components import (
 from sage_apps.observers.coverage import FaultCoverage
 from sage_apps.observers.shortage import describe_persistent_resource_shortage, describe_resource_shortage
 from sage_apps.search.search_space import SearchSpace
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.job import Job
 from sage_cli.waiting import Deadline
-from sage_harness.context import Context
 from sage_harness.steps.faults import skip_if_any_fault_unsupported
 from sage_harness.steps.health import await_healthy
 from sage_harness.vocabulary.faults import NO_FAULT
@@ -79,12 +77,13 @@ FLAKY_JOB_ADVICE = (
 class SubmittedJob:
     """A submitted job. Its first run has no faults, and is the baseline for the later runs."""
 
-    def __init__(self, context: Context, job: Job, timeout: timedelta) -> None:
+    def __init__(self, session: ApplicationSession, job: Job, timeout: timedelta) -> None:
         """Run the job without faults.
 
         Raises ApplicationError if the job fails, or InconclusiveError if the lab is too small.
         """
-        self._context, self._job, self._runner = context, job, JobRunner(context, job)
+        self._session, self._context = session, session.context
+        self._job, self._runner = job, JobRunner(session, job)
         self._resource_shortage_hints: list[str] = []
         self._baseline_run = run = self._runner.run(partial(self._await_job_exit, scale_seconds(timeout)), 0.0)
         self.baseline_result = run.program_result
@@ -97,14 +96,14 @@ class SubmittedJob:
                 )
             raise ApplicationError(message)
         self._timeout_seconds = 3 * run.program_result.seconds + scale_seconds(PATIENCE_SECONDS)
-        self._injector = JobFaultInjector(context, run.program_result.seconds, self._timeout_seconds)
+        self._injector = JobFaultInjector(session, run.program_result.seconds, self._timeout_seconds)
         self._get_second_baseline_run = cache(partial(self._runner.run, lambda _: None, self._timeout_seconds))
         self._coverage = FaultCoverage()
         self._coverage.record_components(
             run.placement_history.get_peak_instance_counts(), run.placement_history.seconds_on_workers(run.end_time)
         )
-        context.applications.append(self)
-        context.cleanups.add(context.applications.pop)
+        session.applications.append(self)
+        self._context.cleanups.add(session.applications.pop)
 
     def get_search_space(self) -> SearchSpace:
         """Return where and when random faults can be injected into this job.
@@ -118,7 +117,7 @@ class SubmittedJob:
         targets = [BUSIEST_WORKER, *(Target.parse(f"{NODE_OF_ACTOR} {name}") for name in actors)]
         uses_shared_directory = self._runner.staged_application.has_written_shared_files
         return SearchSpace(
-            targets, list(self._context.dependencies), uses_shared_directory, self.baseline_result.seconds
+            targets, list(self._session.dependencies), uses_shared_directory, self.baseline_result.seconds
         )
 
     def check_survival(self, row: ScenarioRow, should: Sequence[JobPromise]) -> str:
@@ -192,7 +191,7 @@ class SubmittedJob:
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
         active_seconds = self._baseline_run.activity.longest_active_seconds(self._baseline_run.end_time)
         for delay_seconds in (active_seconds / 3, 0.0, 0.0):
-            dependency_servers = get_targeted_dependencies(self._context, row.target)
+            dependency_servers = self._session.dependencies.find_targeted(row.target)
             injection = FaultInjection(
                 partial(
                     self._injector.get_target_if_busy,
@@ -271,7 +270,7 @@ class SubmittedJob:
             await_healthy(self._context)
         period = start_time, time.monotonic()
         previously_hit_components = set(self._coverage.hit_components)
-        hits = FaultHits(self._context, row, injection, run, self._baseline_run)
+        hits = FaultHits(self._session, row, injection, run, self._baseline_run)
         self._coverage.hit_components |= hits.find_hit_components(self._coverage.run_seconds_by_component)
         if not injection.faults and (problem := self._job.describe_problem(run.program_result, RunConditions.NO_FAULT)):
             raise ApplicationError(
@@ -281,7 +280,7 @@ class SubmittedJob:
             )
         was_tested = bool(injection.faults) or row.faults == NO_FAULT
         check_problem = injection.during_fault_check_error or run_check_command(
-            row.check_after_recovery * was_tested, get_dependency_environ(self._context), AFTER_RECOVERY_LABEL
+            row.check_after_recovery * was_tested, self._session.dependencies.get_environ(), AFTER_RECOVERY_LABEL
         )
 
         def record(results: Sequence[PromiseResult]) -> None:

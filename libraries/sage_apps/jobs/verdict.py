@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from sage_apps.driver import ProgramResult
 from sage_apps.jobs.activity import NodeActivity
 from sage_apps.jobs.losses import (
     GCS_UNREADABLE_MESSAGE,
@@ -30,7 +31,6 @@ from sage_apps.observers.advice import RunConditions
 from sage_apps.observers.components import PlacementHistory, format_short_list
 from sage_apps.observers.matching import contains_text
 from sage_apps.spec.job import Job
-from sage_apps.workloads.driver import ProgramResult
 from sage_harness.waiting import scale_seconds
 from sage_results.recording.advice import AdvisedMessage, append_advice, join_messages, prefix_message
 from sage_results.recording.row_result import SECONDS, Figure, PromiseState

@@ -46,7 +46,8 @@ def find_usual_times(history: History, recipient: str) -> UsualTimes:
         # A queue must not excuse itself. Only a difference in length makes an answer much faster than the one before.
         spread = 2 * find_usual_maximum([earlier - later for earlier, later in pairwise(waits)])
         gap = find_usual_maximum([request.stream.longest_gap for request in own if request.stream])
-    # A small sample understates the range.
+    # A small sample understates the range, so it is widened. Eight waits with a spread of 4 s give
+    # 4 * (1 + 4 / 8) = 6 s: an answer is late only 6 s after the fastest one. Forty such waits give 4.4 s.
     spread = spread * (1 + 4 / len(waits)) if spread > JITTER_SECONDS else 0.0
     return UsualTimes(waits, min(waits, default=0.0), spread, gap)
 

@@ -12,13 +12,13 @@ from datetime import timedelta
 
 from robot.api import logger
 
+from sage_apps.driver import Driver, ProgramProgress
 from sage_apps.judge import history
 from sage_apps.observers.advice import LostActorAdvice, RunConditions, get_error_advice
 from sage_apps.observers.components import (
     Placement,
     PlacementHistory,
 )
-from sage_apps.observers.gcs_watch import GcsMonitor
 from sage_apps.observers.job_output import find_forwarded_exception
 from sage_apps.observers.shortage import describe_persistent_resource_shortage
 from sage_apps.on_node.sage_serve_driver import SERVE_KEPT_STATUS
@@ -27,8 +27,10 @@ from sage_apps.services.balancer import Balancer
 from sage_apps.services.request_mix import RequestMix
 from sage_apps.services.serve_status import ServeStatus
 from sage_apps.services.upgrade import Upgrade
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.service import Service
 from sage_apps.spec.sources import SHARED_DIR_ENV_VAR
+from sage_apps.staging.gcs_watch import GcsMonitor
 from sage_apps.staging.leftovers import claim_idle_serve, clear_ray, is_gcs_running
 from sage_apps.staging.packages import REQUIREMENTS_KEY
 from sage_apps.staging.staging import (
@@ -39,10 +41,8 @@ from sage_apps.staging.staging import (
     list_cluster_nodes,
     start_gcs_monitor,
 )
-from sage_apps.workloads.driver import Driver, ProgramProgress
 from sage_apps.workloads.running import parse_node_events
 from sage_cli.waiting import Deadline, poll, wait_while
-from sage_harness.context import Context
 from sage_harness.ray_processes import (
     find_replica_deployments,
     kill_replicas,
@@ -89,24 +89,27 @@ def count_max_replicas_per_node(counts: Mapping[str, Counter[str]], target_nodes
 class ServiceDeployment:
     """A Ray Serve application on the cluster, which stays deployed until the current test or suite ends."""
 
-    def __init__(self, context: Context, service: Service, request_mix: RequestMix, timeout: timedelta) -> None:
+    def __init__(
+        self, session: ApplicationSession, service: Service, request_mix: RequestMix, timeout: timedelta
+    ) -> None:
         """Deploy the service, and wait for its first correct response. Raises ApplicationError if it fails."""
-        self._context, self._service, self._request_mix = context, service, request_mix
+        self._session, self._context = session, session.context
+        self._service, self._request_mix = service, request_mix
         self._deploy_timeout_seconds = scale_seconds(timeout)
         needs_shared_directory = SHARED_DIR_ENV_VAR in " ".join(service.sources.environment.values())
         self.staged_application = StagedApplication(
-            context, service.sources, needs_shared_directory=needs_shared_directory
+            session, service.sources, needs_shared_directory=needs_shared_directory
         )
         self._driver: Driver | None = None
         self._driver_progress = ProgramProgress(is_running=False, output="", errors="")
-        self._serve_digest = digest_serve_settings(service) if context.warm else ""
+        self._serve_digest = digest_serve_settings(service) if session.warm else ""
         """Empty unless Serve is to outlive this service."""
         self._driver_arguments = "--reusable" if self._serve_digest else service.program
         self._may_have_actors = False
         self.is_upgraded = False
         self._multi_node_deployments: set[str] = set()
         """The deployments that began with replicas on several nodes."""
-        context.cleanups.add(self.shut_down)
+        self._context.cleanups.add(self.shut_down)
         self.deploy()
 
     @property
@@ -119,11 +122,11 @@ class ServiceDeployment:
         if self._driver and self._serve_digest:
             with suppress(InfraError):  # without the file, Serve ends too
                 self._driver.write_file("keep-serve", "")
-        if self._stop_driver() == SERVE_KEPT_STATUS and self._context.warm:
-            self._context.warm.record.serve = self._serve_digest
+        if self._stop_driver() == SERVE_KEPT_STATUS and self._session.warm:
+            self._session.warm.record.serve = self._serve_digest
         if self._may_have_actors:
             self._may_have_actors = False
-            clear_ray(self._context, "services")
+            clear_ray(self._session, "services")
 
     def _stop_driver(self) -> int | None:
         """Stop the driver, which deletes the application. Return its exit status, if it has one."""
@@ -133,7 +136,7 @@ class ServiceDeployment:
     def prepare_upgrade(self, version: str) -> Upgrade:
         config = self._context.cluster.config
         old_requirements = config.get(REQUIREMENTS_KEY)
-        upgrade = Upgrade(self._context, self._service.load_next_version(version), self.staged_application)
+        upgrade = Upgrade(self._session, self._service.load_next_version(version), self.staged_application)
         if config.get(REQUIREMENTS_KEY) != old_requirements:  # the cluster may have been restarted
             self._stop_driver()
         return upgrade
@@ -198,13 +201,13 @@ class ServiceDeployment:
         self._stop_driver()
         lacks_only_supervisor = self._is_on_kept_cluster()
         if not lacks_only_supervisor:
-            ensure_cluster_ready(self._context)
-        claim_idle_serve(self._context, self._serve_digest)
+            ensure_cluster_ready(self._session)
+        claim_idle_serve(self._session, self._serve_digest)
         self.is_upgraded, self._may_have_actors = False, True
         logger.info(f"{KEYWORD_PROGRESS_PREFIX}deploying the service")
         self._start_driver(self._driver_arguments)
         if lacks_only_supervisor:  # it starts while the driver imports Ray
-            ensure_cluster_ready(self._context)
+            ensure_cluster_ready(self._session)
         gcs_monitor = start_gcs_monitor(self._context, include_existing_jobs=True)
         try:
             if not self.await_replicas(self._deploy_timeout_seconds, gcs_monitor):
@@ -243,7 +246,7 @@ class ServiceDeployment:
     def _is_on_kept_cluster(self) -> bool:
         """Return whether Ray and Serve still run from the last run, which has stopped their supervisor."""
         context = self._context
-        has_idle_serve = bool(context.warm and context.warm.record.serve)
+        has_idle_serve = bool(self._session.warm and self._session.warm.record.serve)
         lacks_supervisor = has_idle_serve and context.is_supervised and not context.supervision.is_running()
         return lacks_supervisor and is_gcs_running(context)
 
@@ -254,7 +257,7 @@ class ServiceDeployment:
         the managers' ``work.serve`` would.
         """
         self._stop_driver()
-        ensure_cluster_ready(self._context)
+        ensure_cluster_ready(self._session)
         has_survived = bool(self._context.cluster.config.get("recovery.keep_workers"))
         self._start_driver("--watch" if has_survived else self._driver_arguments, is_resumed=True)
         return not has_survived

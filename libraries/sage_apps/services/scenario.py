@@ -12,7 +12,6 @@ from functools import cached_property
 from robot.api import logger
 
 from sage_apps.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check_command
-from sage_apps.dependencies.servers import get_dependency_environ
 from sage_apps.judge import history
 from sage_apps.judge.judge import WorkloadEvaluation
 from sage_apps.judge.promise import Promise
@@ -32,13 +31,13 @@ from sage_apps.services.request_mix import RequestMix
 from sage_apps.services.target_use import describe_idle_target, is_running_application_code
 from sage_apps.services.traffic import TrafficGenerator
 from sage_apps.services.upgrade import Upgrade
+from sage_apps.session import ApplicationSession
 from sage_apps.staging.staging import (
     ensure_cluster_ready,
     start_gcs_monitor,
 )
 from sage_apps.workloads.runner import WorkloadRunner
 from sage_cli.waiting import Deadline, poll
-from sage_harness.context import Context
 from sage_harness.steps.faults import restore_lost_nodes
 from sage_harness.vocabulary.faults import NO_FAULT, get_traits
 from sage_harness.vocabulary.row import ScenarioRow
@@ -60,7 +59,7 @@ DYING_REPLICAS_MESSAGE = "they came back, but keep dying; see their output"
 class ServiceUnderTest:
     """A deployed service, with its requests and the means to read their writes back."""
 
-    context: Context
+    session: ApplicationSession
     deployment: ServiceDeployment
     request_mix: RequestMix
     write_verifier: WriteVerifier
@@ -80,9 +79,10 @@ class ServiceScenario:
         """``named_target`` is the row's target as it was written, which may name a deployment or an actor."""
         self._named_target = named_target
         self._service, self._row, self._promises, self._upgrade = service, row, promises, upgrade
-        self._context, self._deployment = service.context, service.deployment
+        self._session, self._context = service.session, service.session.context
+        self._deployment = service.deployment
         self.targets = [] if row.faults == NO_FAULT else row.target.nodes(self._context.machines)
-        self.runner = WorkloadRunner(self._context, is_running_application_code)
+        self.runner = WorkloadRunner(self._session, is_running_application_code)
         self._balancer = self._deployment.make_balancer()
         self._is_disturbed = bool(self.targets or upgrade)
         self._checks_writes = any(promise.phrase in WRITE_PROMISE_PHRASES for promise in promises)
@@ -184,7 +184,7 @@ class ServiceScenario:
     def _await_use_of_targets(self) -> None:
         """Wait until each fault's target serves a request, and record if not. A dependency has its own check."""
         row, machines, lowest_rate = self._row, self._context.machines, self._service.request_mix.lowest_rate
-        dependency_nodes = {server.node.name for server in self._context.dependencies.values()}
+        dependency_nodes = {server.node.name for server in self._session.dependencies.values()}
         named_targets = (target for _, target in row.faults.pair_with_targets(self._named_target))
         for (fault, target), named in zip(row.faults.pair_with_targets(row.target), named_targets, strict=True):
             names = [row.actor] if row.actor and get_traits(fault).hits_one_actor else named.actors
@@ -198,7 +198,7 @@ class ServiceScenario:
         context = self._context
         if not context.lab.keeps_unsynced_writes:
             return
-        stores = {server.node.name for server in context.dependencies.values()}
+        stores = {server.node.name for server in self._session.dependencies.values()}
         if self._deployment.staged_application.has_written_shared_files:
             stores.add(HEAD_NODE_NAME)
         for fault, target in self._row.faults.pair_with_targets(self._row.target):
@@ -266,7 +266,7 @@ class ServiceScenario:
         self._run_check(self._row.check_after_recovery, AFTER_RECOVERY_LABEL)
         if self._checks_writes and self.targets:
             self._record_kept_unsynced_writes()
-        may_have_cached_writes = self._traffic.writes and (self._is_disturbed or self._context.dependencies)
+        may_have_cached_writes = self._traffic.writes and (self._is_disturbed or self._session.dependencies)
         if self._recovery_deadline and self._checks_writes and may_have_cached_writes:
             # A service may store a write after acknowledging it; killing it sooner would be a fault of our own.
             time.sleep(grace_period.remaining_seconds())
@@ -296,7 +296,7 @@ class ServiceScenario:
     def _read_writes_through_new_replicas(self) -> None:
         if any(self._context.lasting_faults):  # all new replicas must fit
             restore_lost_nodes(self._context)
-            ensure_cluster_ready(self._context)
+            ensure_cluster_ready(self._session)
         self._service.write_verifier.reread_trial_writes(self._balancer)
         self._service.write_verifier.is_disturbed = True
         if problem := self._deployment.replace_replicas():
@@ -312,7 +312,7 @@ class ServiceScenario:
 
     def _are_replicas_the_store(self) -> bool:
         """Return whether the service has no dependency, and its writes end with its replicas even without faults."""
-        if self._context.dependencies:
+        if self._session.dependencies:
             return False
         verifier = self._service.write_verifier
         writes = verifier.send_writes(self._balancer)
@@ -324,7 +324,7 @@ class ServiceScenario:
     def _run_check(self, command: str, phase_label: str) -> None:
         node = min(self._balancer.list_nodes_in_service(), key=lambda name: name in self.targets)
         host, port = self._balancer.endpoints[node]
-        environ = {**get_dependency_environ(self._context), "SERVICE_URL": f"http://{host}:{port}"}
+        environ = {**self._session.dependencies.get_environ(), "SERVICE_URL": f"http://{host}:{port}"}
         if problem := run_check_command(command, environ, phase_label):
             self._record_event(history.CHECK_FAILED_EVENT, message=problem)
 

@@ -11,7 +11,6 @@ from datetime import timedelta
 
 from robot.api import logger
 
-from sage_apps.dependencies.servers import get_targeted_dependencies
 from sage_apps.judge import history
 from sage_apps.judge.judge import WorkloadEvaluation, evaluate_history
 from sage_apps.judge.promise import BE_RIGHT_PHRASE, Promise
@@ -48,12 +47,12 @@ from sage_apps.services.summary import (
 )
 from sage_apps.services.traffic import TrafficGenerator
 from sage_apps.services.upgrade import Upgrade
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.service import Service
 from sage_apps.staging.staging import (
     ensure_cluster_ready,
 )
 from sage_cli.waiting import Deadline
-from sage_harness.context import Context
 from sage_harness.steps.faults import has_actor_to_hit, skip_if_any_fault_unsupported
 from sage_harness.vocabulary.faults import NO_FAULT
 from sage_harness.vocabulary.row import ScenarioRow
@@ -79,16 +78,19 @@ By default, Serve adds replicas only after 30 s.
 class ServedApplication:
     """A user's Ray Serve application, which stays deployed until the current test or suite ends."""
 
-    def __init__(self, context: Context, service: Service, request_mix: RequestMix, timeout: timedelta) -> None:
+    def __init__(
+        self, session: ApplicationSession, service: Service, request_mix: RequestMix, timeout: timedelta
+    ) -> None:
         """Deploy the service, and wait for its first correct response. Raises ApplicationError if it fails."""
-        self._context, self._request_mix = context, request_mix
-        self._deployment = ServiceDeployment(context, service, request_mix, timeout)
+        self._session, self._context = session, session.context
+        self._request_mix = request_mix
+        self._deployment = ServiceDeployment(session, service, request_mix, timeout)
         self._last_scenario_failed = False
         self._baselines_by_rate: dict[float, history.History] = {}
         with self._deployment.make_balancer() as balancer:
             self._write_verifier = WriteVerifier(request_mix.templates_with_read_back, balancer)
-        context.applications.append(self)
-        context.cleanups.add(context.applications.pop)
+        session.applications.append(self)
+        self._context.cleanups.add(session.applications.pop)
 
     def get_search_space(self) -> SearchSpace:
         """Return where and when random faults can be injected into this service.
@@ -104,7 +106,7 @@ class ServedApplication:
         targets = [Target.parse(f"{REPLICA_OF} {name}") for name in deployment_names]
         return SearchSpace(
             targets,
-            list(self._context.dependencies),
+            list(self._session.dependencies),
             self._deployment.staged_application.has_written_shared_files,
             MAX_RANDOM_FAULT_DELAY_SECONDS,
         )
@@ -135,7 +137,7 @@ class ServedApplication:
             problem = f"'{DUPLICATE_NO_WRITE_PHRASE}' cannot be checked: {READ_BY_ID_BLIND_SPOT}"
             raise InconclusiveError(append_advice(problem, DUPLICATE_READ_BACK_ADVICE))
         skip_if_any_fault_unsupported(self._context, row.faults)
-        get_targeted_dependencies(self._context, row.target)  # raises ValueError for an unknown dependency
+        self._session.dependencies.find_targeted(row.target)  # raises ValueError for an unknown dependency
         upgrade = self._deployment.prepare_upgrade(row.upgrade_version) if row.upgrade_version else None
         self._redeploy_if_needed()
         if row.faults == NO_FAULT:
@@ -197,7 +199,7 @@ class ServedApplication:
 
     def _redeploy_if_needed(self) -> None:
         """Redeploy the service if an earlier test or a cluster restart left it stopped, broken or upgraded."""
-        ensure_cluster_ready(self._context)
+        ensure_cluster_ready(self._session)
         if (
             self._deployment.is_upgraded
             or not self._deployment.await_replicas(
@@ -272,7 +274,7 @@ class ServedApplication:
         deployment.await_replicas(0.0)  # refreshes the Serve status
         named_target = row.target
         row = replace(row.aim_at_actor(), target=named_target.resolved(context.machines))
-        service = ServiceUnderTest(context, deployment, self._request_mix, self._write_verifier)
+        service = ServiceUnderTest(self._session, deployment, self._request_mix, self._write_verifier)
         scenario = ServiceScenario(service, row, promises, upgrade, named_target)
         status, counts = deployment.status, deployment.count_replicas_by_deployment()
         hit_replicas = count_max_replicas_per_node(counts, scenario.targets)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 import time
 
+from sage_apps.driver import Driver
 from sage_apps.judge import history
 from sage_apps.services.serve_status import ServeStatus
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.service import Service
 from sage_apps.staging.staging import StagedApplication
-from sage_apps.workloads.driver import Driver
 from sage_apps.workloads.running import parse_node_events
-from sage_harness.context import Context
 from sage_harness.redaction import redact
 from sage_results.recording.events import Event, parse_events
 from sage_results.recording.verdict import DeadlineError
@@ -26,9 +26,12 @@ class Upgrade:
     constructor also installs them and restarts the cluster.
     """
 
-    def __init__(self, context: Context, new_version: Service, running_application: StagedApplication) -> None:
-        self._context, self._version_name = context, new_version.name
-        staged_version = StagedApplication(context, new_version.sources, needs_shared_directory=False)
+    def __init__(
+        self, session: ApplicationSession, new_version: Service, running_application: StagedApplication
+    ) -> None:
+        self._session, self._context = session, session.context
+        self._version_name = new_version.name
+        staged_version = StagedApplication(session, new_version.sources, needs_shared_directory=False)
         # The running version's variables win, so that both versions have the same shared directory.
         self._serve_config = new_version.build_serve_config(
             staged_version.archive_uri,

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
+from sage_apps.driver import ProgramResult
 from sage_apps.observers.advice import RunConditions, get_error_advice, get_hang_advice
 from sage_apps.observers.job_output import find_last_error, get_last_line
 from sage_apps.observers.matching import contains_text, explain_partial_number_match
@@ -26,7 +27,6 @@ from sage_apps.spec.sources import (
     resolve_requirements,
     split_comma_separated,
 )
-from sage_apps.workloads.driver import ProgramResult
 from sage_harness.vocabulary.paths import locate_path
 from sage_harness.vocabulary.shell_words import split_shell_words
 from sage_results.recording.advice import append_advice

@@ -1,1 +1,1 @@
-"""Puts an application's files, packages and secrets on the nodes, and removes them."""
+"""Puts an application's packages, files and secrets on the nodes, and removes or keeps them afterwards."""

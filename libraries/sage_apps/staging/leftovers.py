@@ -8,8 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Literal
 
+from sage_apps.driver import Driver
+from sage_apps.session import ApplicationSession
 from sage_apps.staging.packages import SITE_PACKAGES_DIRECTORY
-from sage_apps.workloads.driver import Driver
 from sage_harness.context import Context
 from sage_harness.ray_processes import list_own_processes
 from sage_harness.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
@@ -29,14 +30,15 @@ def is_gcs_running(context: Context) -> bool:
     return head.health().state == "running" and bool(list_own_processes(head, "gcs_server"))
 
 
-def clear_ray(context: Context, scope: Literal["services", "all"] | list[str]) -> None:
+def clear_ray(session: ApplicationSession, scope: Literal["services", "all"] | list[str]) -> None:
     """End the actors and placement groups of services, of all jobs, or with these ids. Raises InfraError.
 
     Serve itself ends too, unless a warm lab keeps it.
     """
+    context = session.context
     if not is_gcs_running(context):
         return
-    request = {"scope": scope, "keeps_serve": bool(context.warm and context.warm.record.serve)}
+    request = {"scope": scope, "keeps_serve": bool(session.warm and session.warm.record.serve)}
     argv = [CLEAR_RAY_SCRIPT.name, json.dumps(request), SITE_PACKAGES_DIRECTORY]
     head_environ = context.cluster.config.load().head.env
     environ = {**head_environ, "RAY_ADDRESS": get_gcs_address(context), **get_driver_environ(context)}
@@ -46,13 +48,13 @@ def clear_ray(context: Context, scope: Literal["services", "all"] | list[str]) -
         raise InfraError(f"the application's actors and placement groups cannot be removed: {reason}")
 
 
-def claim_idle_serve(context: Context, settings_digest: str = "") -> None:
+def claim_idle_serve(session: ApplicationSession, settings_digest: str = "") -> None:
     """Make way for an application: end the Serve that a warm lab has kept, unless it has these settings."""
-    if warm := context.warm:
+    if warm := session.warm:
         kept_digest, warm.record.serve = warm.record.serve, ""
         warm.has_reused_serve = bool(kept_digest) and kept_digest == settings_digest
         if kept_digest and not warm.has_reused_serve:
-            clear_ray(context, "services")
+            clear_ray(session, "services")
 
 
 def list_own_files(context: Context) -> dict[str, list[str]]:

@@ -16,8 +16,8 @@ from pathlib import Path
 
 from robot.api import logger
 
+from sage_apps.driver import DRIVER_DIRECTORY_PREFIX
 from sage_apps.spec.secrets import Secrets
-from sage_apps.workloads.driver import DRIVER_DIRECTORY_PREFIX
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_harness.context import Context
 from sage_harness.labs.keep_lab import format_lab_removal_command

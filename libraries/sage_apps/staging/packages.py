@@ -12,6 +12,7 @@ from packaging.specifiers import SpecifierSet
 from robot.api import logger
 from robot.libraries.BuiltIn import BuiltIn
 
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.versions import (
     LAB_RAY_VERSION_ENV_VAR,
     OTHER_PYTHON_ADVICE,
@@ -28,8 +29,8 @@ from sage_apps.spec.versions import (
     read_declared_requirements,
     unpin_ray_version,
 )
-from sage_apps.warm.warm_cluster import stop_warm_cluster, take_over_warm_cluster
-from sage_apps.warm.warm_lab import WarmLab, announce
+from sage_apps.staging.warm_cluster import stop_warm_cluster, take_over_warm_cluster
+from sage_apps.warm_lab import WarmLab, announce
 from sage_cli import DISTRIBUTION
 from sage_cluster.deployment.indexes import IndexSettings
 from sage_cluster.deployment.platform import NodePlatform
@@ -61,27 +62,27 @@ REQUIREMENTS_CONFLICT_PATTERN = re.compile(
 )
 
 
-def install_requirements(context: Context, requirements: Sequence[str]) -> None:
+def install_requirements(session: ApplicationSession, requirements: Sequence[str]) -> None:
     """Install packages on all nodes for the rest of the suite. Packages that the suite installed earlier are kept.
 
     If there are new packages, a running cluster is restarted. Raises ApplicationError if pip cannot resolve the
     requirements.
     """
-    take_over_warm_cluster(context)
-    if warm := context.warm:
+    take_over_warm_cluster(session)
+    if warm := session.warm:
         warm.has_application = True
         if warm.own_package_settings:
             configured = cast("Sequence[str]", warm.own_package_settings[REQUIREMENTS_KEY] or ())
-            _replace_kept_packages(context, warm, list(dict.fromkeys([*configured, *requirements])))
+            _replace_kept_packages(session, warm, list(dict.fromkeys([*configured, *requirements])))
             return
-    configured_requirements = list(context.cluster.config.get(REQUIREMENTS_KEY) or ())
-    already_requested = context.requested_packages.get(tuple(configured_requirements), configured_requirements)
+    configured_requirements = list(session.context.cluster.config.get(REQUIREMENTS_KEY) or ())
+    already_requested = session.requested_packages.get(tuple(configured_requirements), configured_requirements)
     all_requirements = list(dict.fromkeys([*already_requested, *requirements]))
     if all_requirements == already_requested and (
-        not all_requirements or context.cluster.config.get("head.sage_home") == APPLICATION_PACKAGES_DIRECTORY
+        not all_requirements or session.context.cluster.config.get("head.sage_home") == APPLICATION_PACKAGES_DIRECTORY
     ):
         return
-    _install(context, all_requirements)
+    _install(session, all_requirements)
 
 
 def digest_requirements(entries: Sequence[str]) -> str:
@@ -99,24 +100,25 @@ def digest_requirements(entries: Sequence[str]) -> str:
     return hashlib.sha256(repr((list(entries), requirements, variables, *texts, *settings)).encode()).hexdigest()
 
 
-def _replace_kept_packages(context: Context, warm: WarmLab, requirements: list[str]) -> None:
+def _replace_kept_packages(session: ApplicationSession, warm: WarmLab, requirements: list[str]) -> None:
     """Give a kept cluster exactly these requirements, so that no package of an earlier run hides a missing one."""
-    kept_requirements = tuple(context.cluster.config.get(REQUIREMENTS_KEY) or ())
+    kept_requirements = tuple(session.context.cluster.config.get(REQUIREMENTS_KEY) or ())
     if not requirements:
         if kept_requirements:
-            stop_warm_cluster(context, "the requirements have changed")
+            stop_warm_cluster(session, "the requirements have changed")
     elif warm.record.packages and warm.record.packages == digest_requirements(requirements):
-        context.allow_disk_growth()
-        context.requested_packages[kept_requirements] = requirements
+        session.context.allow_disk_growth()
+        session.requested_packages[kept_requirements] = requirements
     else:
-        _install(context, requirements)
+        _install(session, requirements)
     warm.own_package_settings = None
 
 
-def _install(context: Context, all_requirements: list[str]) -> None:
+def _install(session: ApplicationSession, all_requirements: list[str]) -> None:
+    context = session.context
     configured_requirements = list(context.cluster.config.get(REQUIREMENTS_KEY) or ())
-    if context.warm:
-        context.warm.record.packages = ""
+    if session.warm:
+        session.warm.record.packages = ""
     old_sage_home_settings = {key: context.cluster.config.get(key) for key in ("head.sage_home", "worker.sage_home")}
     old_replaceable_packages = context.cluster.config.get(REPLACEABLE_PACKAGES_KEY) or None
     logger.info(f"{KEYWORD_PROGRESS_PREFIX}installing the requirements")
@@ -144,7 +146,7 @@ def _install(context: Context, all_requirements: list[str]) -> None:
             [*requirements_to_install, *get_extra_serve_constraints(parsed_requirements, ray_release)],
             platforms,
         )
-        _deploy_packages_and_restart_cluster(context)
+        _deploy_packages_and_restart_cluster(session)
     except BaseException:
         context.configure_for_suite(
             {
@@ -154,9 +156,9 @@ def _install(context: Context, all_requirements: list[str]) -> None:
             }
         )
         raise
-    context.requested_packages[tuple(context.cluster.config.get(REQUIREMENTS_KEY))] = all_requirements
-    if context.warm:
-        context.warm.record.packages = digest_requirements(all_requirements)
+    session.requested_packages[tuple(context.cluster.config.get(REQUIREMENTS_KEY))] = all_requirements
+    if session.warm:
+        session.warm.record.packages = digest_requirements(all_requirements)
 
 
 def _check_python(requirements: Requirements, python: str) -> None:
@@ -281,13 +283,14 @@ def make_requirements_error(problem: str, python_version: str) -> ApplicationErr
     )
 
 
-def _deploy_packages_and_restart_cluster(context: Context) -> None:
+def _deploy_packages_and_restart_cluster(session: ApplicationSession) -> None:
     """Deploy the packages. Restart a running cluster that has others: Ray sees new packages only after a restart."""
+    context = session.context
     result = context.deployment.deploy(wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS))
     needs_restart = any(node.details.get("restart_needed", True) for node in result.nodes)
     if result.success and needs_restart and context.cluster.status_cluster().head_running:
-        if context.warm:
-            context.warm.record.serve = ""
+        if session.warm:
+            session.warm.record.serve = ""
             announce("warm lab: restarting Ray, because the requirements have changed")
         result = context.cluster.restart_cluster(wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS))
     if not result.success:

@@ -15,12 +15,13 @@ from pathlib import Path
 
 from robot.api import logger
 
-from sage_apps.dependencies.servers import get_dependency_environ, restore_dependencies
-from sage_apps.observers.gcs_watch import GcsMonitor
+from sage_apps.driver import Driver
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.files import create_archive, log_omitted_files
 from sage_apps.spec.mounts import list_exclude_patterns
 from sage_apps.spec.secrets import Secrets, names_secret
 from sage_apps.spec.sources import SHARED_DIR_ENV_VAR, ApplicationSources
+from sage_apps.staging.gcs_watch import GcsMonitor
 from sage_apps.staging.mounting import mount_on_nodes
 from sage_apps.staging.node_secrets import (
     SECRETS_SCRIPT_NAME,
@@ -29,13 +30,14 @@ from sage_apps.staging.node_secrets import (
     render_secrets_script,
 )
 from sage_apps.staging.packages import install_requirements
-from sage_apps.workloads.driver import Driver
+from sage_apps.staging.warm_cluster import take_over_warm_cluster
 from sage_cluster.deployment.archive import Archive
 from sage_harness.context import Context
 from sage_harness.gaps import GapError
 from sage_harness.observers.log_search import LogOffsets
 from sage_harness.redaction import REDACTION_MARKER
 from sage_harness.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
+from sage_harness.steps.faults import restore_after_healing
 from sage_harness.steps.health import await_all_reported_running
 from sage_harness.steps.operations import ensure_cluster_running
 from sage_harness.vocabulary.faults import Faults
@@ -86,17 +88,19 @@ def _get_cluster_environ(context: Context) -> dict[str, str]:
     return {**head_environ, "RAY_ADDRESS": get_gcs_address(context), **get_driver_environ(context)}
 
 
-def ensure_cluster_ready(context: Context) -> None:
+def ensure_cluster_ready(session: ApplicationSession) -> None:
     """Wait until the supervisor has repaired all nodes. If no supervisor is running, start the cluster."""
+    context = session.context
     if not context.is_supervised or not context.supervision.is_running():
         logger.info(f"{KEYWORD_PROGRESS_PREFIX}starting the cluster")
         # Do not store the start's result: it would be compared with the nodes when the keyword ends, and by then the
         # application has changed them.
         last_result = context.last_result
+        take_over_warm_cluster(session)
         ensure_cluster_running(context)
         context.last_result = last_result
     await_all_reported_running(context)
-    restore_dependencies(context)
+    restore_after_healing(context)
 
 
 class StagedApplication:
@@ -105,27 +109,29 @@ class StagedApplication:
     The files are removed when the current test or suite ends.
     """
 
-    def __init__(self, context: Context, sources: ApplicationSources, *, needs_shared_directory: bool) -> None:
+    def __init__(
+        self, session: ApplicationSession, sources: ApplicationSources, *, needs_shared_directory: bool
+    ) -> None:
         """Install the application on the nodes.
 
         Raises ApplicationError if its requirements cannot be installed. Raises InconclusiveError if its files
         cannot be uploaded, and GapError if it needs a shared directory and the nodes have none. Raises
         ValueError if a secret is unset.
         """
-        self._context = context
-        self._dependency_environ = get_dependency_environ(context, hides_password=True)
+        self._session, self._context = session, session.context
+        self._dependency_environ = session.dependencies.get_environ(hides_password=True)
         self.secrets = Secrets.load({**self._dependency_environ, **sources.environment})
         self.directory_name = directory_name = f"sage-application-{secrets.token_hex(4)}"
         self._staging_directory = f"/var/tmp/{directory_name}"
         self._shared_directory = f"{os.environ.get(LAB_SHARED_DIR_ENV_VAR) or SHARED_DIRECTORY}/{directory_name}"
         try:
-            archive = create_archive(sources.path, context.cluster.config, sources.mounts)
+            archive = create_archive(sources.path, self._context.cluster.config, sources.mounts)
         except ValueError as error:
             raise InconclusiveError(f"the application never ran, because it cannot be uploaded: {error}") from error
         self._archive_path = f"{self._staging_directory}/{archive.name}"
         log_omitted_files(archive)
-        context.allow_disk_growth()
-        context.cleanups.add(self._remove_from_nodes)
+        self._context.allow_disk_growth()
+        self._context.cleanups.add(self._remove_from_nodes)
         self.has_shared_directory = self._try_make_shared_directory()
         if needs_shared_directory and not self.has_shared_directory:
             raise GapError(
@@ -147,18 +153,18 @@ class StagedApplication:
             self._driver_environment["PYTHONPATH"] = self.expand_variables(":".join(driver_paths))
         if sources.python_path:
             self.environment["PYTHONPATH"] = self.expand_variables(":".join(sources.python_path))
-        install_requirements(context, sources.requirements)
+        install_requirements(session, sources.requirements)
         with ThreadPoolExecutor() as pool:
-            list(pool.map(partial(self._copy_to_node, archive), context.lab.nodes))
+            list(pool.map(partial(self._copy_to_node, archive), self._context.lab.nodes))
         self._excludes = list_exclude_patterns(sources.mounts)
         self._secrets_script = self._move_secrets_to_script() if self.secrets.values else ""
         wrappers = [f"bash {self._secrets_script}"] if self._secrets_script else []
-        if link_script := mount_on_nodes(context, sources.mounts):
+        if link_script := mount_on_nodes(self._context, sources.mounts):
             self._send_script("link.sh", link_script)
             wrappers.append(f"sh {self._staging_directory}/link.sh")
-        self.python_command = " ".join([*wrappers, get_driver_python_path(context)]) if wrappers else ""
+        self.python_command = " ".join([*wrappers, get_driver_python_path(self._context)]) if wrappers else ""
         """The command that starts the application's worker processes, if they need mounts or secrets."""
-        for node in context.lab.nodes[1:]:  # one at a time, because nodes may share a file system
+        for node in self._context.lab.nodes[1:]:  # one at a time, because nodes may share a file system
             _run_staging_script(
                 node,
                 [
@@ -225,7 +231,7 @@ class StagedApplication:
         as its results only if it writes them again. With ``is_resumed``, the shared directory is kept.
         """
         context = self._context
-        context.application_logs = log_offsets = LogOffsets()
+        self._session.logs = log_offsets = LogOffsets()
         with ThreadPoolExecutor() as pool:
             list(
                 pool.map(
@@ -267,7 +273,7 @@ class StagedApplication:
         variables = {name: self.secrets.fill(text) for name, text in self.environment.items() if names_secret(text)}
         self.environment |= dict.fromkeys(variables, REDACTION_MARKER)
         patterns = list_output_patterns(context, self._staging_directory, self._shared_directory)
-        context.secret_erasers.append(SecretEraser(context.lab, self.secrets, path, patterns))
+        self._session.secret_erasers.append(SecretEraser(context.lab, self.secrets, path, patterns))
         self._send_script(SECRETS_SCRIPT_NAME, render_secrets_script(variables))
         return path
 

@@ -13,7 +13,6 @@ from typing import Protocol
 from robot.api import logger
 
 from sage_apps.dependencies.servers import (
-    get_targeted_dependencies,
     make_no_dependency_traffic_error,
     make_traffic_detector,
 )
@@ -21,11 +20,12 @@ from sage_apps.judge import history
 from sage_apps.judge.judge import WorkloadEvaluation, evaluate_history
 from sage_apps.judge.promise import Promise
 from sage_apps.judge.promise_results import format_promise_lines
+from sage_apps.session import ApplicationSession
 from sage_apps.workloads.running import RunningWorkloads
+from sage_apps.workloads.starvation import reclassify_starved_workload
 from sage_cli.waiting import Deadline, poll, wait_while
 from sage_cluster import NodeState
-from sage_harness.blame import reclassify_if_lab_failed, reclassify_starved_workload
-from sage_harness.context import Context
+from sage_harness.blame import reclassify_if_lab_failed
 from sage_harness.gaps import GapError
 from sage_harness.labs.wheels import download_wheels
 from sage_harness.not_checked import record_not_checked
@@ -66,13 +66,13 @@ class RequestSource(Protocol):
 class WorkloadRunner:
     """Runs one workload at a time, and checks its results."""
 
-    def __init__(self, context: Context, is_node_in_use: Callable[[Machine], bool] | None = None) -> None:
+    def __init__(self, session: ApplicationSession, is_node_in_use: Callable[[Machine], bool] | None = None) -> None:
         """``is_node_in_use`` decides whether a fault on a node hits the work. By default, any earlier task counts."""
-        self._context = context
+        self._session, self._context = session, session.context
         self._is_node_in_use = is_node_in_use or (
-            lambda node: has_run_task_or_actor(node, context.ray_directory(node.name))
+            lambda node: has_run_task_or_actor(node, self._context.ray_directory(node.name))
         )
-        self._trigger_waiter = TriggerWaiter(context)
+        self._trigger_waiter = TriggerWaiter(self._context)
         self._request_source: RequestSource | None = None
         self._start_time = 0.0
         self._extra_events: list[Event] = []
@@ -113,7 +113,7 @@ class WorkloadRunner:
             return True
 
         # Do not wait for the head, which runs the workload's driver, or for a dependency's node, which runs no Ray.
-        if {"head", *(server.node.name for server in context.dependencies.values())}.isdisjoint(nodes):
+        if {"head", *(server.node.name for server in self._session.dependencies.values())}.isdisjoint(nodes):
             wait_while(targets_are_idle, deadline, interval_seconds=scale_seconds(POLL_SECONDS))
 
     def _launch_workload(self, workload: Workload) -> RequestSource:
@@ -222,7 +222,7 @@ class WorkloadRunner:
 
     def _await_dependency_traffic(self, row: ScenarioRow) -> None:
         for _, target in row.faults.pair_with_targets(row.target):
-            dependency_servers = get_targeted_dependencies(self._context, target)
+            dependency_servers = self._session.dependencies.find_targeted(target)
             if dependency_servers and not poll(
                 make_traffic_detector(dependency_servers),
                 Deadline(scale_seconds(WORKLOAD_ACTIVITY_TIMEOUT_SECONDS)),

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from sage_apps.workloads.driver import Driver
+from sage_apps.driver import Driver
 from sage_apps.workloads.on_node.executions import BOOT_ID_PATH
 from sage_harness.waiting import scale_seconds
 from sage_lab import Lab

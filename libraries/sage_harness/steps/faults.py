@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import timedelta
 
-from sage_apps.dependencies.servers import get_targeted_dependencies, restore_dependencies
 from sage_harness.blame import make_operation_error
 from sage_harness.context import Context
 from sage_harness.gaps import DASHBOARD_GAP, GapError, advise_provider
@@ -69,7 +68,7 @@ def notify_observers_and_inject(
     options = Faults(kind.value).add_actor_option(target, options or {})
     nodes = target.nodes(context.machines)
     context.notify_fault_observers(nodes)
-    options = {**_get_dependency_fault_options(context, kind, target), **options}
+    options = {**_get_hook_options(context, kind, target), **options}
     fault = inject_on_nodes(context, kind, nodes, duration, options)
     if kind_of(kind).family is Family.SSH:
         context.ssh_faults.append(fault)
@@ -178,7 +177,7 @@ def inject_and_heal(
     injected_faults: list[Fault] = []
 
     def inject_fault(name: str, nodes: list[str], fault_target: Target) -> None:
-        option_values = _get_dependency_fault_options(context, name, fault_target) | options_by_fault[name]
+        option_values = _get_hook_options(context, name, fault_target) | options_by_fault[name]
         is_lasting = get_traits(name).stays_down
         lease = duration + LASTING_FAULT_LEASE if is_lasting else duration
         injected_faults.append(fault := inject_on_nodes(context, FaultKind(name), nodes, lease, option_values))
@@ -207,7 +206,7 @@ def inject_and_heal(
         finally:
             faults_to_heal = [fault for fault in injected_faults if not get_traits(fault.kind).stays_down]
             _heal_together(context, faults_to_heal)
-        restore_dependencies(context)
+        restore_after_healing(context)
         healed_at = time.monotonic()
         fault_records = [
             recording.Fault(
@@ -249,19 +248,16 @@ def inject_on_nodes(
     return inject(context.lab, kind, *nodes, duration=duration.total_seconds() or None, **option_values)
 
 
-def _get_dependency_fault_options(context: Context, fault: str, target: Target) -> dict[str, object]:
-    """Return the fault options that select the process or port of the targeted dependency server.
+def restore_after_healing(context: Context) -> None:
+    """Restart the servers outside the cluster that healed faults have killed."""
+    for hook in context.fault_hooks:
+        hook.restore_after_healing()
 
-    The options are needed because one node can run several servers.
-    """
-    servers = get_targeted_dependencies(context, target)
-    if len(servers) != 1:
-        return {}
-    if fault == FaultKind.PORT_CUT:
-        return {"port": servers[0].dependency.port}
-    kind = kind_of(fault)
-    takes_name = kind.traits.place is Place.DEPENDENCY and any(option.name == "name" for option in kind.options)
-    return {"name": servers[0].dependency.name} if takes_name else {}
+
+def _get_hook_options(context: Context, fault: str, target: Target) -> dict[str, object]:
+    return {
+        name: value for hook in context.fault_hooks for name, value in hook.get_fault_options(fault, target).items()
+    }
 
 
 def _run_rolling_restart(context: Context, nodes: list[str]) -> recording.Fault:

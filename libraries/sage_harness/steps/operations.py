@@ -6,7 +6,6 @@ import json
 
 from robot.api import logger
 
-from sage_apps.warm.warm_cluster import take_over_warm_cluster
 from sage_cluster import OperationResult
 from sage_harness.blame import make_operation_error
 from sage_harness.context import Context
@@ -23,7 +22,6 @@ def store_result(context: Context, result: OperationResult) -> OperationResult:
 
 def ensure_cluster_running(context: Context) -> None:
     """Start all nodes that are not running. Raises AssertionError if the start fails."""
-    take_over_warm_cluster(context)
     if not context.is_supervised and context.cluster.status_cluster().healthy:
         return
     result = store_result(context, context.cluster.start_cluster())

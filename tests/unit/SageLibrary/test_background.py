@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from robot import result, running
 
+from sage_apps.session import ApplicationSession
 from sage_cluster import ConfigManager, OperationResult
 from sage_harness.context import Context
 from sage_results.recording.verdict import InconclusiveError
@@ -53,7 +54,9 @@ def test_an_earlier_result_does_not_stand_for_an_operation_that_goes_on(
 def test_an_earlier_test_s_result_is_not_this_one_s() -> None:
     context = Context()
     context.last_result = OperationResult("start cluster")
-    VerdictListener(context).start_test(running.TestSuite("Suite").tests.create("Test"), result.TestCase())
+    VerdictListener(ApplicationSession(context)).start_test(
+        running.TestSuite("Suite").tests.create("Test"), result.TestCase()
+    )
     assert context.last_result is None
 
 

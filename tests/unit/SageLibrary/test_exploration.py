@@ -7,14 +7,13 @@ from collections.abc import Callable
 from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
 from sage_apps.judge.promise import Promise
 from sage_apps.search.loop import ScenarioAttempt
 from sage_apps.search.schedule import FaultSchedule
-from sage_harness.context import Context
 from sage_lab.faults import Kind
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.keywords import exploration
@@ -33,7 +32,7 @@ class Exploration(ExplorationKeywords):
         context = SimpleNamespace(
             lab=SimpleNamespace(nodes=nodes), machines=nodes, get_results_directory=lambda: results, cluster=cluster
         )
-        super().__init__(cast("Context", context))
+        super().__init__(SimpleNamespace(context=context))
         self._harms = harms
 
     def _run_schedule(self, schedule: FaultSchedule, _: tuple[Promise, ...]) -> ScenarioAttempt:
@@ -107,6 +106,6 @@ def test_faults_that_hit_no_work_prove_nothing(tmp_path, monkeypatch):
     monkeypatch.setattr(
         exploration, "WorkloadRunner", lambda _: SimpleNamespace(run_under_faults=lambda *_: evaluation)
     )
-    keywords = ExplorationKeywords(Exploration(tmp_path, bool).context)
+    keywords = ExplorationKeywords(Exploration(tmp_path, bool).session)
     with pytest.raises(InconclusiveError, match="nothing of the work ran"):
         keywords.work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from sage_apps.workloads.driver import ProgramProgress
+from sage_apps.driver import ProgramProgress
 from sage_harness.context import Context
 from SageLibrary.keywords.jobs import DriverScriptKeywords
 

@@ -71,10 +71,10 @@ def test_a_lab_that_stays_is_named_in_the_command_that_ends_it(monkeypatch: pyte
     cluster = SimpleNamespace(stop_cluster=lambda **_: SimpleNamespace(success=True))
     lab = SimpleNamespace(name="lab-x-1")
     context = SimpleNamespace(
-        has_lab=True, owns_lab=True, lab=lab, cluster=cluster, failures=[], warm=None, detach_lab=lambda: None
+        has_lab=True, owns_lab=True, lab=lab, cluster=cluster, failures=[], detach_lab=lambda: None
     )
     context.cleanups = CleanupStack()
-    LabKeywords(cast("Context", context)).tear_down_the_lab()
+    LabKeywords(SimpleNamespace(context=context, warm=None)).tear_down_the_lab()
     assert said[0].endswith("sage-lab down --name lab-x-1")
 
 

@@ -11,6 +11,7 @@ from unittest.mock import MagicMock
 import pytest
 from robot import result, running
 
+from sage_apps.session import ApplicationSession
 from sage_results.recording.run import Run
 from sage_results.recording.verdict import Outcome, explain_verdict
 from sage_results.report.outputs import read_robot_output
@@ -150,7 +151,7 @@ def test_an_error_in_our_listener_skips_no_healing_and_passes_no_test(monkeypatc
     monkeypatch.setattr(verdict, "BuiltIn", lambda: MagicMock(dry_run_active=False))
     monkeypatch.setattr(verdict, "write_rows", MagicMock(side_effect=KeyError if broken == "write_rows" else None))
     heal.side_effect = [[]] if broken == "write_rows" else KeyError
-    listener = verdict.VerdictListener(context)
+    listener = verdict.VerdictListener(ApplicationSession(context))
     listener.start_test(test := running.TestSuite().tests.create("T"), outcome)
     if broken == "write_rows":
         with pytest.raises(KeyError):

@@ -100,7 +100,11 @@ def test_starvation_during_a_workload_excuses_only_missing_answers(
     history.events.append(make_promises_event(100, [promise]))
     starved_seconds = [0.0]
     monitor = StallMonitor(lambda: starved_seconds[0])
-    runner = WorkloadRunner(SimpleNamespace(lab=SimpleNamespace(name="lab"), stall_monitor=monitor, fault_observers=[]))
+    runner = WorkloadRunner(
+        SimpleNamespace(
+            context=SimpleNamespace(lab=SimpleNamespace(name="lab"), stall_monitor=monitor, fault_observers=[])
+        )
+    )
     runner.start_request_source(object)
     runner.stop_and_evaluate = lambda _: evaluate_history(history.as_history())
     starved_seconds[0] += lost_seconds
@@ -122,7 +126,7 @@ def test_a_polling_timeout_is_infra_under_starvation(monkeypatch, retried, suffi
     monkeypatch.setattr("sage_harness.blame.is_lab_complete", lambda _: True)
     context = MagicMock()
     context.stall_monitor.seconds_lost_since.return_value = lost_seconds
-    listener = VerdictListener(context)
+    listener = VerdictListener(SimpleNamespace(context=context, warm=None))
     message = f"Keyword 'Job Should Run' failed after retrying {retried}. The last error was: 0 != 1{suffix}"
     result = SimpleNamespace(failed=True, message=message)
     listener.start_test(MagicMock(), result)
@@ -149,7 +153,7 @@ def test_a_stall_is_infra_if_it_meets_its_limit_without_starvation(stall_seconds
     history.events.append(make_promises_event(100, ["stall at most 10 s"]))
     monitor = SimpleNamespace(subtract_lost_time=lambda start, seconds: seconds - lost_seconds * (start == 101))
     with pytest.raises(AssertionError, match="stalled for") as raised:
-        WorkloadRunner(SimpleNamespace(stall_monitor=monitor)).raise_unless_passed(
+        WorkloadRunner(SimpleNamespace(context=SimpleNamespace(stall_monitor=monitor))).raise_unless_passed(
             evaluate_history(history.as_history())
         )
     assert raised.type is expected

@@ -4,6 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from sage_apps.session import ApplicationSession
 from sage_cluster import ConfigManager
 from sage_harness.context import Context
 from sage_harness.settings import lean_ray
@@ -22,7 +23,7 @@ def keywords(tmp_path):
     context._lab = Mock(config_path=path, nodes=[])
     context._cluster = Mock(config=ConfigManager(path))
     context._cluster.status_cluster.return_value = Mock(healthy=True, unknown_nodes=(), work=(), paused="", warnings=())
-    keywords = LabKeywords(context)
+    keywords = LabKeywords(ApplicationSession(context))
     keywords.bring_the_lab_up()
     return keywords
 

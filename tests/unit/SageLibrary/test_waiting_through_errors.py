@@ -45,13 +45,13 @@ def test_another_error_ends_the_wait(check):
 
 
 def test_a_log_search_waits_for_its_target(monkeypatch):
-    context, target, node = MagicMock(), MagicMock(), MagicMock()
+    session, target, node = MagicMock(), MagicMock(), MagicMock()
     node.health().state = "running"
     target.nodes.side_effect = [NoSuchNodeError("no actor yet"), [node.name]]
-    context.application_logs.search_new_lines.side_effect = ["", "worker.out: ready"]
+    session.logs.search_new_lines.side_effect = ["", "worker.out: ready"]
     monkeypatch.setattr("SageLibrary.keywords.application.list_cluster_nodes", lambda _: [node])
-    ApplicationKeywords(context).log_should_contain("ready", target=target, within=LONG)
-    assert context.application_logs.search_new_lines.call_count == 2
+    ApplicationKeywords(session).log_should_contain("ready", target=target, within=LONG)
+    assert session.logs.search_new_lines.call_count == 2
 
 
 def test_a_state_check_waits_for_a_node_that_is_being_added():

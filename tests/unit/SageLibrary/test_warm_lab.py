@@ -1,15 +1,17 @@
 """A warm lab's cluster is used only by a run that would have started the same one."""
 
 import shutil
+from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
+from sage_apps import warm_lab
 from sage_apps.on_node import clear_node
 from sage_apps.services.deployment import digest_serve_settings
-from sage_apps.staging import leftovers, packages
-from sage_apps.warm import keeping, warm_lab
-from sage_apps.warm.warm_lab import WarmLab, WarmRecord
+from sage_apps.session import ApplicationSession
+from sage_apps.staging import keeping, leftovers, packages
+from sage_apps.warm_lab import WarmLab, WarmRecord
 from sage_cluster import ConfigManager
 from sage_harness.context import Context
 from sage_harness.labs.lab_recovery import BACKUP_FILE_NAME
@@ -33,7 +35,6 @@ def context(tmp_path, monkeypatch):
     context._cluster = cluster = Mock(config=ConfigManager(path), stops=[])
     cluster.status_cluster.return_value = Mock(healthy=True, unknown_nodes=(), work=(), paused="", warnings=())
     cluster.stop_cluster.side_effect = lambda **_: cluster.stops.append(path.read_text()) or Mock()
-    context.warm = WarmLab(Mock(), WarmRecord("1", {"head": []}, KEPT, packages.digest_requirements(["six"]), "serve"))
     context.save_configuration()
     monkeypatch.setattr(packages, "_install", Mock())
     for name in ("await_healthy", "heal_all", "clear_ray", "clear_nodes"):
@@ -41,65 +42,92 @@ def context(tmp_path, monkeypatch):
     return context
 
 
+@pytest.fixture
+def session(context):
+    session = ApplicationSession(context)
+    session.warm = WarmLab(Mock(), WarmRecord("1", {"head": []}, KEPT, packages.digest_requirements(["six"]), "serve"))
+    return session
+
+
+def run_ensure_keyword(session):
+    keeping.prepare_for_keyword(session, "ensure_the_cluster_is_running")
+    ensure_cluster_running(session.context)
+
+
 @pytest.mark.parametrize("starts_first", [False, True])
 @pytest.mark.parametrize(("wanted", "installed", "stops"), [(["six"], [], 0), (["idna"], [["idna"]], 0), ([], [], 1)])
-def test_an_application_gets_exactly_its_own_packages(context, starts_first, wanted, installed, stops):
+def test_an_application_gets_exactly_its_own_packages(session, context, starts_first, wanted, installed, stops):
     if starts_first:
-        ensure_cluster_running(context)
-    packages.install_requirements(context, wanted)
-    keeping.prepare_for_keyword(context, "job_should_survive")
+        run_ensure_keyword(session)
+    packages.install_requirements(session, wanted)
+    keeping.prepare_for_keyword(session, "job_should_survive")
     assert [call.args[1] for call in packages._install.call_args_list] == installed
     assert len(context.cluster.stops) == stops
 
 
 @pytest.mark.parametrize(("cpus", "is_healthy"), [(7, True), (None, False)])
-def test_a_different_or_broken_cluster_is_stopped_with_its_own_configuration(context, cpus, is_healthy):
+def test_a_different_or_broken_cluster_is_stopped_with_its_own_configuration(session, context, cpus, is_healthy):
     context.configure_for_suite({"head.num_cpus": cpus})
     context.cluster.status_cluster.return_value.healthy = is_healthy
     wanted = context.cluster.config.load().model_dump()
-    ensure_cluster_running(context)
+    run_ensure_keyword(session)
     assert context.cluster.stops == [KEPT]
     assert context.cluster.config.load().model_dump() == wanted
 
 
 @pytest.mark.parametrize("starts_first", [False, True])
-def test_a_suite_without_an_application_neither_gets_nor_leaves_a_kept_cluster(context, starts_first):
+def test_a_suite_without_an_application_neither_gets_nor_leaves_a_kept_cluster(session, context, starts_first):
     if starts_first:
-        ensure_cluster_running(context)
-    keeping.prepare_for_keyword(context, "fault_should_be_repaired")
+        run_ensure_keyword(session)
+    keeping.prepare_for_keyword(session, "fault_should_be_repaired")
     assert (len(context.cluster.stops), context.cluster.start_cluster.call_count) == (1, 2 * starts_first)
     assert not context.cluster.config.get("deploy.requirements")
-    assert not keeping.keep_cluster(context, context.warm)
+    assert not keeping.keep_cluster(session, session.warm)
+
+
+def test_taking_a_cluster_over_never_writes_the_kept_settings_into_the_live_file(session, context, monkeypatch):
+    written, write_text = [], Path.write_text
+    monkeypatch.setattr(Path, "write_text", lambda path, text, **_: written.append(text) or write_text(path, text))
+    run_ensure_keyword(session)
+    assert KEPT not in written
+    assert (context.cluster.stops, session.warm.record.config) == ([], "")
+
+
+def test_secrets_are_erased_whoever_detaches_the_lab(session, context):
+    session.secret_erasers.append(erase := Mock())
+    context.detach_lab()
+    erase.assert_called_once()
+    assert session.warm is None
 
 
 def test_the_setup_keywords_exist():
     assert {method.__name__ for method in SageLibrary().keywords.values()} >= keeping.APPLICATION_SETUP_KEYWORDS
 
 
-def test_a_cluster_that_cannot_be_emptied_is_not_kept(context):
-    packages.install_requirements(context, ["six"])
+def test_a_cluster_that_cannot_be_emptied_is_not_kept(session, context):
+    packages.install_requirements(session, ["six"])
     keeping.clear_ray.side_effect = InfraError("still running")
-    assert not keeping.keep_cluster(context, context.warm)
-    assert not context.warm.record.config
+    assert not keeping.keep_cluster(session, session.warm)
+    assert not session.warm.record.config
 
 
-def test_a_cluster_that_has_seen_secrets_is_not_kept(context):
-    packages.install_requirements(context, ["six"])
-    context.secret_erasers.append(Mock())
-    assert not keeping.keep_cluster(context, context.warm)
+def test_a_cluster_that_has_seen_secrets_is_not_kept(session, context):
+    packages.install_requirements(session, ["six"])
+    session.secret_erasers.append(Mock())
+    assert not keeping.keep_cluster(session, session.warm)
 
 
-def test_a_lab_that_cannot_be_cleared_is_removed(context):
+def test_a_lab_that_cannot_be_cleared_is_removed(session, context):
     lab, keeping.clear_nodes.side_effect = context.lab, InfraError("read-only")
-    keeping.leave_warm_lab(context, context.warm)
+    keeping.leave_warm_lab(session, session.warm)
     lab.down.assert_called_once()
     assert not (lab.directory / warm_lab.RECORD_FILE_NAME).exists()
 
 
 @pytest.mark.parametrize(("digest", "ends"), [("serve", False), ("other", True), ("", True)])
-def test_a_kept_serve_ends_unless_the_application_has_its_settings(context, monkeypatch, digest, ends):
+def test_a_kept_serve_ends_unless_the_application_has_its_settings(session, context, monkeypatch, digest, ends):
     monkeypatch.setattr(leftovers, "clear_ray", Mock())
-    leftovers.claim_idle_serve(context, digest)
+    leftovers.claim_idle_serve(session, digest)
     assert leftovers.clear_ray.called is ends
 
 
@@ -185,6 +213,6 @@ def test_the_saved_files_of_jobs_are_deleted_and_logs_are_not(tmp_path):
 
 @pytest.mark.parametrize(("name", "is_refused"), [("ray_serve_num_http_requests_total", True), ("ray_shop", False)])
 def test_a_metric_that_earlier_services_have_raised_passes_nothing(name, is_refused):
-    keywords = Mock(**{"_make_node_finder.side_effect": LookupError, "context.warm.has_reused_serve": True})
+    keywords = Mock(**{"_make_node_finder.side_effect": LookupError, "session.warm.has_reused_serve": True})
     with pytest.raises(InconclusiveError if is_refused else LookupError):
         ApplicationKeywords.metric_should_be(keywords, name, Mock())

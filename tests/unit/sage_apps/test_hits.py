@@ -2,6 +2,7 @@
 
 from datetime import timedelta
 from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -10,6 +11,7 @@ from sage_apps.jobs.hits import FaultHits
 from sage_apps.jobs.injection import FaultInjection
 from sage_apps.observers.components import Component, PlacementHistory
 from sage_apps.observers.fates import ActorFate, ActorOutcome, Fates
+from sage_apps.session import ApplicationSession
 from sage_harness.vocabulary.faults import Faults
 from sage_harness.vocabulary.moment import Moment
 from sage_harness.vocabulary.row import ScenarioRow
@@ -30,9 +32,9 @@ def make_run(busy_node="worker-1", dead=()):
 
 
 def make_hits(run, baseline=None, target="worker-1", when="0 s", **injection):
-    context = SimpleNamespace(machines=NODES, dependencies={})
+    session = ApplicationSession(MagicMock(machines=NODES))
     row = ScenarioRow(Faults("raylet killed"), Target(target), timedelta(0), "", Moment.parse(when), {})
-    return FaultHits(context, row, FaultInjection(lambda _: None, 0.0, **injection), run, baseline or make_run())
+    return FaultHits(session, row, FaultInjection(lambda _: None, 0.0, **injection), run, baseline or make_run())
 
 
 @pytest.mark.parametrize(

@@ -8,15 +8,16 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from sage_apps.driver import ProgramResult
 from sage_apps.jobs import injection, survival
 from sage_apps.jobs.activity import NodeActivity
 from sage_apps.jobs.losses import OutcomeCounts
 from sage_apps.jobs.training import Report, TrainingHistory
 from sage_apps.jobs.verdict import JobRun
 from sage_apps.observers.components import Component, PlacementHistory
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.job import Job
 from sage_apps.spec.sources import ApplicationSources
-from sage_apps.workloads.driver import ProgramResult
 from sage_harness.vocabulary.faults import Faults
 from sage_harness.vocabulary.moment import Moment
 from sage_harness.vocabulary.row import ScenarioRow
@@ -69,7 +70,7 @@ def check(monkeypatch):
         monkeypatch.setattr(survival, "FAULT_DELAY_FRACTION_BY_ATTEMPT", (0, 0, 0))
         monkeypatch.setattr(Target, "nodes", lambda *_: ["worker-1"])
         job = Job("job", ApplicationSources(Path(), (), {}), expected_text=expect)
-        submitted = survival.SubmittedJob(MagicMock(is_supervised=False, dependencies={}), job, timedelta(minutes=1))
+        submitted = survival.SubmittedJob(ApplicationSession(MagicMock(is_supervised=False)), job, timedelta(minutes=1))
         row = ScenarioRow(
             Faults("raylet killed"), EACH_COMPONENT, timedelta(0), "", Moment.parse(when), {}, times=times
         )

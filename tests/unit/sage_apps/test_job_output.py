@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from sage_apps.driver import ProgramResult
 from sage_apps.observers.advice import STORAGE_FAULT_ADVICE, RunConditions, get_error_advice
 from sage_apps.spec.job import problem_of
-from sage_apps.workloads.driver import ProgramResult
 
 NOISE = (
     "\x1b[33m(raylet)\x1b[0m Raylet is terminated. Last lines:\n"

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from sage_apps.driver import ProgramResult
 from sage_apps.jobs.losses import OutcomeCounts
 from sage_apps.jobs.result_files import ResultContent
 from sage_apps.jobs.verdict import JobRun, JobRunChecker
 from sage_apps.observers.fates import ActorFate, ActorOutcome, Fates
 from sage_apps.spec.job import Job
 from sage_apps.spec.sources import ApplicationSources
-from sage_apps.workloads.driver import ProgramResult
 from sage_results.recording.events import Event
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
 

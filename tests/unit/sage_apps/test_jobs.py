@@ -8,6 +8,7 @@ import zipfile
 
 import pytest
 
+from sage_apps.driver import ProgramResult
 from sage_apps.jobs.activity import NodeActivity
 from sage_apps.jobs.promise import describe_output_difference
 from sage_apps.observers.advice import RunConditions, get_error_advice
@@ -16,7 +17,6 @@ from sage_apps.spec import files
 from sage_apps.spec.job import Job, problem_of
 from sage_apps.spec.sources import split_comma_separated
 from sage_apps.spec.versions import drop_test_tool_requirement, find_tool_only_dependencies
-from sage_apps.workloads.driver import ProgramResult
 from sage_cluster.deployment.requirements import Requirements
 from sage_results.recording.events import Event
 

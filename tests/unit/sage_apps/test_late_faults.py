@@ -1,11 +1,13 @@
 """A job does not pass if it finishes while a fault is still filling a disk or the memory."""
 
 from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import pytest
 
 from sage_apps.jobs.activity import NodeActivity
 from sage_apps.jobs.hits import FaultHits
+from sage_apps.session import ApplicationSession
 from sage_results.recording.recording import Fault
 from sage_results.recording.verdict import InconclusiveError
 
@@ -14,7 +16,7 @@ def check_hit(kind, spans):
     """Judge a fault on worker-1 that begins at 105 s and is in full effect at 113 s."""
     injection = SimpleNamespace(faults=[Fault("f1", kind, ("worker-1",), injected=105.0, effective=113.0)])
     run = SimpleNamespace(activity=NodeActivity(spans))
-    hits = FaultHits(SimpleNamespace(dependencies={}), SimpleNamespace(faults=kind), injection, run, run)
+    hits = FaultHits(ApplicationSession(MagicMock()), SimpleNamespace(faults=kind), injection, run, run)
     hits.check_targets_were_busy()
     return hits.were_targets_busy(injection.faults)
 

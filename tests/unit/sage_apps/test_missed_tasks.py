@@ -12,6 +12,7 @@ from sage_apps.jobs.activity import NodeActivity
 from sage_apps.jobs.losses import OutcomeCounts
 from sage_apps.jobs.verdict import JobRun
 from sage_apps.observers.components import Component, PlacementHistory
+from sage_apps.session import ApplicationSession
 from sage_harness.observers.row_recorder import RowRecorder
 from sage_harness.observers.timeline import Timeline
 from sage_harness.vocabulary.faults import Faults
@@ -57,8 +58,8 @@ def count_runs(request, monkeypatch):
         monkeypatch.setattr(job_steps.JobFaultInjector, "inject_when_target_busy", inject)
         monkeypatch.setattr(job_steps.RowSummary, "_keepalive_ms", "10000")
         job = MagicMock(describe_problem=lambda *_: "", expected_status=0, expected_text="", result_file_patterns=())
-        context = MagicMock(is_supervised=False, dependencies={}, rows=rows or MagicMock())
-        submitted = job_steps.SubmittedJob(context, job, timedelta(minutes=1))
+        context = MagicMock(is_supervised=False, rows=rows or MagicMock())
+        submitted = job_steps.SubmittedJob(ApplicationSession(context), job, timedelta(minutes=1))
         submitted.check_survival(ScenarioRow(Faults(kind), request.param, timedelta(0), "", Moment(), {}), [])
         return len(tallies) - len(remaining)
 

@@ -4,6 +4,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from sage_apps.session import ApplicationSession
 from sage_apps.spec.versions import find_ray_requirement_of_dependency
 from sage_apps.staging import packages
 from sage_apps.staging.packages import make_other_release_error, make_requirements_error
@@ -49,7 +50,7 @@ def test_packages_that_the_managers_refuse_are_no_failure_of_the_application():
     context = MagicMock()
     context.deployment.deploy.return_value = OperationResult("deploy", error="the wheel is damaged")
     with pytest.raises(InconclusiveError, match=r"(?s)never ran.*damaged"):
-        packages._deploy_packages_and_restart_cluster(context)
+        packages._deploy_packages_and_restart_cluster(ApplicationSession(context))
 
 
 def test_a_project_for_another_python_is_no_failure_of_the_application(tmp_path):
@@ -59,7 +60,7 @@ def test_a_project_for_another_python_is_no_failure_of_the_application(tmp_path)
     context = MagicMock()
     context.deployment.platforms.return_value = [MagicMock(python="3.12.1", ray="")]
     with pytest.raises(InconclusiveError, match=r"requires Python >=3\.13, but the lab has 3\.12\.1"):
-        packages._install(context, [str(project)])
+        packages._install(ApplicationSession(context), [str(project)])
     context.deployment.platforms.return_value = [MagicMock(python="3.13.0rc1", ray="")]
-    packages._install(context, [str(project)])
+    packages._install(ApplicationSession(context), [str(project)])
     context.deployment.deploy.assert_called_once()

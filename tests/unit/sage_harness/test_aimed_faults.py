@@ -36,7 +36,7 @@ def test_a_second_actor_is_refused():
 def test_an_eviction_says_once_that_it_assumes_a_drain(monkeypatch, fault, notes):
     monkeypatch.setattr(steps, "skip_if_any_fault_unsupported", MagicMock())
     monkeypatch.setattr(steps, "inject_on_nodes", lambda *_: MagicMock(injected_at={"": 0}, effective_at={"": 0}))
-    context = MagicMock(rows=RowRecorder(MagicMock()), dependencies={})
+    context = MagicMock(rows=RowRecorder(MagicMock()), fault_hooks=[])
     context.machines = [LabNode(name, "worker", "c", "h") for name in ("worker-1", "worker-2")]
     context.rows.begin(fault)
     for worker in ("worker-1", "worker-2"):

@@ -26,7 +26,7 @@ def test_the_time_to_fill_a_disk_is_not_part_of_the_duration(monkeypatch):
     monkeypatch.setattr(faults, "time", SimpleNamespace(monotonic=lambda: clock.now, sleep=sleep))
     monkeypatch.setattr(faults, "inject_on_nodes", lambda *_: fault)
     monkeypatch.setattr(faults.Target, "nodes", lambda *_: [*fault.targets])
-    for name in ("skip_if_any_fault_unsupported", "restore_dependencies", "get_targeted_dependencies"):
+    for name in ("skip_if_any_fault_unsupported", "restore_after_healing"):
         monkeypatch.setattr(faults, name, lambda *_: [])
 
     (record,) = faults.inject_and_heal(

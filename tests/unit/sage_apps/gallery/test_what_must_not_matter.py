@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from sage_apps.driver import ProgramResult
 from sage_apps.jobs.losses import OutcomeCounts
 from sage_apps.jobs.result_files import ResultContent
 from sage_apps.jobs.verdict import JobRun, JobRunChecker
@@ -18,8 +19,8 @@ from sage_apps.services.capacity import describe_congestion
 from sage_apps.services.stream import Stream
 from sage_apps.spec.job import Job
 from sage_apps.spec.sources import ApplicationSources
-from sage_apps.workloads.driver import ProgramResult
-from sage_harness.blame import reclassify_if_cpu_starved, reclassify_starved_workload
+from sage_apps.workloads.starvation import reclassify_starved_workload
+from sage_harness.blame import reclassify_if_cpu_starved
 from sage_harness.waiting import wait_for_value
 from sage_results.recording.events import Event
 from sage_results.recording.recording import Fault

@@ -10,8 +10,8 @@ from typing import cast
 
 import pytest
 
+from sage_apps.driver import ProgramResult
 from sage_apps.workloads import running
-from sage_apps.workloads.driver import ProgramResult
 from sage_apps.workloads.on_node import executions
 from sage_lab import Lab
 from sage_results.recording.events import Event

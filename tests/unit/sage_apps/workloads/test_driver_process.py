@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from sage_apps.workloads.driver import PROCESS_CONTROL_SCRIPT
+from sage_apps.driver import PROCESS_CONTROL_SCRIPT
 from tests.support.wheels import make_wheel
 
 PROGRAM = """

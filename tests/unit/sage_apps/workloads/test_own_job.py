@@ -8,9 +8,9 @@ import pytest
 from robot import running
 from robot.utils import timestr_to_secs
 
+from sage_apps.driver import ProgramResult
 from sage_apps.jobs.survival import LONGEST, PATIENCE_SECONDS
 from sage_apps.spec.job import problem_of
-from sage_apps.workloads.driver import ProgramResult
 
 TRACE = """Traceback (most recent call last):
   File "my_job.py", line 9, in <module>

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
+from sage_apps.driver import Driver
 from sage_apps.staging.packages import SITE_PACKAGES_DIRECTORY
-from sage_apps.workloads.driver import Driver
 from sage_apps.workloads.running import parse_node_events
 from sage_harness.ray_processes import NON_APPLICATION_TITLE_PATTERN
 from sage_harness.waiting import scale_seconds

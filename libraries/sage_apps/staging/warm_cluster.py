@@ -8,8 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import reduce
+from operator import getitem
 
-from sage_apps.warm.warm_lab import announce
+from sage_apps.session import ApplicationSession
+from sage_apps.warm_lab import announce
+from sage_cluster.config_manager import parse_config
 from sage_harness.blame import make_operation_error
 from sage_harness.context import Context
 from sage_harness.steps.handover import can_take_over_cluster
@@ -20,27 +24,28 @@ PACKAGE_KEYS = ("deploy.requirements", "deploy.replaceable", "deploy.timeout", "
 LOCK_TIMEOUT_SECONDS = 60.0
 
 
-def take_over_warm_cluster(context: Context) -> None:
+def take_over_warm_cluster(session: ApplicationSession) -> None:
     """Use the kept cluster if it is healthy and has the suite's settings. Otherwise stop it."""
-    if not (warm := context.warm) or not warm.record.config:
+    context = session.context
+    if not (warm := session.warm) or not warm.record.config:
         return
     config = context.cluster.config
-    with _use_config(context, warm.record.config):
-        kept_config, kept_packages = config.load().model_dump(), {key: config.get(key) for key in PACKAGE_KEYS}
+    kept_config = parse_config(config.path, warm.record.config)[1].model_dump(mode="json")
     warm.own_package_settings = {key: config.get(key) for key in PACKAGE_KEYS}
-    context.configure_for_suite(kept_packages)
-    if config.load().model_dump() != kept_config:
-        stop_warm_cluster(context, "the cluster's settings have changed")
+    context.configure_for_suite({key: reduce(getitem, key.split("."), kept_config) for key in PACKAGE_KEYS})
+    if config.load().model_dump(mode="json") != kept_config:
+        stop_warm_cluster(session, "the cluster's settings have changed")
     elif not can_take_over_cluster(context):
-        stop_warm_cluster(context, "the cluster is not as the last run left it")
+        stop_warm_cluster(session, "the cluster is not as the last run left it")
     else:
         warm.record.config = ""
         announce("warm start: Ray is still running")
 
 
-def stop_warm_cluster(context: Context, reason: str) -> None:
+def stop_warm_cluster(session: ApplicationSession, reason: str) -> None:
     """Stop a kept cluster that no application has used yet. Raises AssertionError if the stop fails."""
-    if not (warm := context.warm) or not (warm.record.config or warm.own_package_settings):
+    context = session.context
+    if not (warm := session.warm) or not (warm.record.config or warm.own_package_settings):
         return
     announce(f"warm lab: stopping Ray, because {reason}")
     with _use_config(context, warm.record.config or context.lab.config_path.read_text(encoding="utf-8")):

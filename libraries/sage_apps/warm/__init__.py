@@ -1,1 +1,0 @@
-"""Keeps a lab, its packages and its cluster for the next run, with KEEP_LAB=warm."""
