@@ -11,7 +11,7 @@ Suite Teardown    Tear Down The Lab
 
 *** Test Cases ***
 Row
-    Ensure The Cluster Is Running
+    The Cluster Is Running
     Fault Should Be Repaired    raylet killed    worker-1    0 s    noticed=3 s    repaired=45 s
 """
 CASES = {

@@ -124,10 +124,3 @@ terms:
   Commands Should Run In Parallel: parallel commands, 批量执行, 并行执行
   A Task Should Run On Nodes: task scheduling, 任务调度
   Save The Configuration: back up config, 备份配置
-# The first name does the same as the second, and is listed after it.
-same as:
-  Ensure The Cluster Is Running: The Cluster Is Running
-  Ensure The Cluster Is Stopped: The Cluster Is Stopped
-  Simulate Failure: raylet killed
-  Cut The Power: power cut
-  Disconnect Node From The Network: unplugged

@@ -80,19 +80,19 @@ Connection Survives A Few Lost Packets
 
 Connecting To An Unplugged Node Fails
     [Tags]    destructive
-    Given Disconnect Node From The Network    worker-2
+    Given Inject Fault    unplugged    worker-2
     Then Connecting Should Fail    no answer    worker-2
-    [Teardown]    Reconnect Node To The Network    worker-2
+    [Teardown]    Heal Every Fault
 
 SSHLibrary Reaches A Node Whose Cluster Network Is Down
     [Documentation]    The node itself is healthy: only the unplugged cable keeps it from answering the managers.
     [Tags]    destructive
-    Given Disconnect Node From The Network    worker-2
+    Given Inject Fault    unplugged    worker-2
     And Connecting Should Fail    no answer    worker-2
     When Log In To Node    worker-2
     ${name}=    Execute Command    hostname
     Then Should Be Equal    ${name}    worker-2
-    [Teardown]    Reconnect The Node And Close Ssh Connections    worker-2
+    [Teardown]    Reconnect The Node And Close Ssh Connections
 
 SSHLibrary Refuses A Changed Host Key
     [Documentation]    SSHLibrary has the lab's known hosts: it refuses a node that shows another key.
@@ -284,6 +284,5 @@ Remove The Ssh Key Symlink And Clean Up
 
 Reconnect The Node And Close Ssh Connections
     [Documentation]    Teardown: reconnects the node and closes all SSHLibrary connections.
-    [Arguments]    ${node}
-    Reconnect Node To The Network    ${node}
+    Heal Every Fault
     Log Out Of Every Node

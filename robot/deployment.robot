@@ -148,15 +148,14 @@ Interrupted Transfer Is Resumed
     And Put Random Files Into The Project    120
     When Start Background Operation    deploy    worker-1
     And Background Operation Should Print    worker-1: sending 121 files
-    And Disconnect Node From The Network    worker-1
+    And Inject Fault    unplugged    worker-1
     And Background Operation Should End
     Then The Operation Should Fail    worker-1    files had been sent
-    And Reconnect Node To The Network    worker-1
+    And Heal Every Fault
     And Deployed Command Should Print    greet    Hello, world!    worker-1
     And Deploy The Project    worker-1
     And The Operation Should Succeed
     And Number Of Files Sent Should Be Less Than    worker-1    than=121
-    [Teardown]    Reconnect The Node And Clean Up    worker-1
 
 Deployment Times Out If The Project Hangs On Import
     [Documentation]    The node keeps its previous release, and accepts the next one, which is only slow.
@@ -262,14 +261,13 @@ Concurrent Deployment Is Refused
     Then The Operation Should Fail    worker-2    Permission denied
     When Start Background Operation    deploy
     And Background Operation Should Print    worker-1: sending
-    And Disconnect Node From The Network    worker-1
+    And Inject Fault    unplugged    worker-1
     Then A Concurrent Deployment Should Be Refused
     And Command Should Exit With    1    deploy --wait 0.3    busy
-    And Reconnect Node To The Network    worker-1
+    And Heal Every Fault
     And Command Should Exit With    0    deploy --wait 60    unchanged
     And Background Operation Should End
     And The Operation Should Succeed
-    [Teardown]    Reconnect The Node And Clean Up    worker-1
 
 The Project Is Deployed To A New Worker Before The Worker Joins
     [Documentation]    Workers on which the deployment fails are reported by name, do not join, and do not block others.
@@ -373,10 +371,4 @@ Remove The Licence File And Clean Up
     FOR    ${node}    IN    @{NODES}
         Run On Node    ${node}    rm -f /etc/licence
     END
-    Clean Up And Delete All Deployed Releases
-
-Reconnect The Node And Clean Up
-    [Documentation]    Teardown for a test that may leave a worker unplugged.
-    [Arguments]    ${worker}
-    Reconnect Node To The Network    ${worker}
     Clean Up And Delete All Deployed Releases

@@ -103,7 +103,6 @@ Stop The Cluster And Restore The Nodes
     [Documentation]    The cluster is stopped while the nodes still have their Python.
     Kill Background Operations
     Heal Every Fault
-    Reconnect Node To The Network    worker-1
     The Cluster Is Stopped
     Restore The Configuration
 
@@ -130,9 +129,8 @@ Disconnect A Node During A Restart
     Inject Fault    limited bandwidth    ${node}
     Start Background Operation    --wait    60    restart
     Background Operation Should Print    ${node}: sending
-    Disconnect Node From The Network    ${node}
+    Inject Fault    unplugged    ${node}
     Background Operation Should End    within=2 minutes
-    Reconnect Node To The Network    ${node}
     Heal Every Fault
 
 Python And Ray Versions Should Be

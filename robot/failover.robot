@@ -20,8 +20,8 @@ ${SICK}    /home/sage/sick
 A Task Is Retried Soon After A Power Cut
     [Documentation]    With Ray's default keepalive, this takes five minutes.
     Given Start A Single-Task Job On Node    worker-1    task_retries=3
-    When Cut The Power    worker-1
-    And Restore The Power    worker-1
+    When Inject Fault    power cut    worker-1
+    And Heal Every Fault
     Then Job Or Service State Should Be    0    SUCCEEDED    within=90 s
     And Wait Until Events Are Received    work
 

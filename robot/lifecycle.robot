@@ -64,7 +64,7 @@ One Unreachable Worker Holds Up No Other
     Then The Operation Should Fail Only On    worker-2
     And All Other Workers Should Be Active    worker-2
     And Node Should Be    worker-2    unreachable
-    [Teardown]    Reconnect Node To The Network    worker-2
+    [Teardown]    Heal Every Fault
 
 Restart Creates A New Ray Session With The Same Nodes
     Given The Cluster Is Running

@@ -133,5 +133,5 @@ A Restart Should Be Pending
 Stop The Cluster And Delete Its Releases
     [Documentation]    Test teardown, which also removes a worker that the test added.
     Clean Up And Remove Worker    new-worker
-    Ensure The Cluster Is Stopped
+    The Cluster Is Stopped
     Remove Every Release

@@ -6,7 +6,7 @@ Resource          ../resources/scaling/steps.resource
 
 Suite Setup       Set Up The Lab For Scaling Tests
 Suite Teardown    Show The Timeline And Tear Down The Lab
-Test Setup        Ensure The Cluster Is Running With Two Workers
+Test Setup        The Cluster Is Running With Two Workers
 Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
 
@@ -283,14 +283,14 @@ Set Up The Lab For Scaling Tests
     Set Configured Workers    @{WORKERS}
     Save The Configuration
 
-Ensure The Cluster Is Running With Two Workers
+The Cluster Is Running With Two Workers
     [Documentation]    Ensures that the head and two workers run, and no other node does.
     Ensure Only The Given Workers Are Running    @{WORKERS}
 
 Set Up A Test Of The Command Line
     [Documentation]    The test runs ``sage-cluster`` itself, so its result says nothing about another tool's commands.
     Skip If The Managers Are External Commands
-    Ensure The Cluster Is Running With Two Workers
+    The Cluster Is Running With Two Workers
 
 Ensure Only The Given Workers Are Running
     [Documentation]    Ensures that the head and these workers run, and no other node of the lab does.

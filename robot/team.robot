@@ -36,8 +36,8 @@ Supervisor Does Not Restart A Cluster That A Colleague Stopped
 
 A Worker That A Colleague Removed Does Not Rejoin After A Reboot
     When Run Command As The Colleague    scale remove worker-2
-    And Cut The Power    worker-2
-    And Restore The Power    worker-2
+    And Inject Fault    power cut    worker-2
+    And Heal Every Fault
     Then Ray Should Stay Stopped On    worker-2    15 s
     When Command Should Exit With    0    start    this file predates    worker-2
     Then Ray Should Stay Stopped On    worker-2    1 s
@@ -88,10 +88,10 @@ A Colleague Can Complete An Interrupted Operation
     head move head    head: starting    Kill The Background Operation
 
 Cluster Stopped During A Head Outage Stays Stopped Afterwards
-    Given Cut The Power    head
+    Given Inject Fault    power cut    head
     When The Colleague's Command Should Fail    stop    worker-1: stopped    worker-2: stopped    FAILED
     Then Supervisor Should Log Event    head    let go    within=30 s
-    When Restore The Power    head
+    When Heal Every Fault
     Then Ray Should Stay Stopped On    head    15 s
     And Every Node Should Be    stopped
     And Supervisor Should Exit With Reason    stopped the cluster
@@ -155,8 +155,8 @@ Configured Service Is Redeployed After A Head Restart
     Given Add The Example Service To The Configuration
     And Command Should Exit With    0    --wait 60 reconcile    application shop
     And Example Service Should Respond On Node    head    within=1 s
-    When Cut The Power    head
-    And Restore The Power    head
+    When Inject Fault    power cut    head
+    And Heal Every Fault
     Then Example Service Should Respond On Node    head
     And Job Or Service State Should Be    0    RUNNING
 
@@ -176,15 +176,15 @@ Old Head Is Stopped If It Comes Back After Being Replaced
     And Job Or Service State Should Be    1    SUCCEEDED
     And Run Command As The Colleague    pause
     And Run Command As The Colleague    resume
-    And Disconnect Node From The Network    head
+    And Inject Fault    unplugged    head
     When Command Should Exit With    0    --wait 60 head move worker-2    head may still run its jobs
     Then The Active Workers Should Be    worker-1
     And Number Of Running Job Instances Should Be    worker-2    1
     And Job Run Count Should Be    once    worker-2    0
     And The Colleague's Command Should Fail    start    moved the head of this cluster to worker-2
-    When Reconnect Node To The Network    head
+    When Heal Every Fault
     Then Wait Until Keyword Succeeds    1 minute    1 s    Node Should Be Clean    head
-    [Teardown]    Run Keywords    Reconnect Node To The Network    head
+    [Teardown]    Run Keywords    Heal Every Fault
     ...    AND    Command Should Exit With    0    --wait 60 head move head
     ...    AND    Clean Up After The Team Test
 

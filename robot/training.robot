@@ -51,7 +51,7 @@ Restore The Host Names And Tear Down The Lab
     FOR    ${node}    IN    @{WORKERS}
         Run On Node    ${node}    mv /etc/hosts.kept /etc/hosts
     END
-    Ensure The Cluster Is Stopped
+    The Cluster Is Stopped
     Restore The Configuration
     Tear Down The Lab
 

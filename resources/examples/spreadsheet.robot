@@ -7,7 +7,7 @@ Library           DataDriver    ${TABLE}    reader_class=SageLibrary.tables.data
 
 Suite Setup       Bring The Lab Up With A Running Cluster
 Suite Teardown    Tear Down The Lab
-Test Setup        Ensure The Cluster Is Running
+Test Setup        The Cluster Is Running
 Test Teardown     Clean Up After The Test
 Test Timeout      10 minutes
 Test Template     Row Should Pass

@@ -41,18 +41,6 @@ Language: zh-CN
     [超时]    2 minutes
     Show The Timeline And Tear Down The Lab
 
-集群已停止
-    [说明]    作为前提条件，停止集群。任何节点停止不成功则失败。
-    ...
-    ...    | 假定 集群已停止 |
-    The Cluster Is Stopped
-
-集群在运行
-    [说明]    作为前提条件，启动所有尚未运行的节点。任何节点启动不成功则失败。
-    ...
-    ...    | 假定 集群在运行 |
-    The Cluster Is Running
-
 每个节点都应在运行
     [说明]    集群状态、Ray 和各节点的进程应一致表明所有节点都在运行，否则失败。
     ...

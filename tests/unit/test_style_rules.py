@@ -20,9 +20,9 @@ WRONG = {
     "LAB02 'ray stop' is run as a shell command": "    When Run On Node    head    ray stop\n    Then Stop Workers",
     "LAB02 'iptables' is run as a shell command": "    在节点上执行    head    iptables -F\n    Stop Workers",
     "LAB02 'reboot' is run as a shell command": "    Execute Command    reboot\n    Stop Workers",
-    "LAB03 The table of 'A Test'": "    [Template]    Disconnect Node From The Network\n    head\n    worker-1",
+    "LAB03 The table of 'A Test'": "    [Template]    Stop Workers\n    head\n    worker-1",
     "LAB04 'A Test' calls 'Given Inject Fault'": "    Given Inject Fault    frozen    head\n    Then Stop Workers",
-    "LAB04 'A Test' calls '拔掉网线'": "    拔掉网线    worker-1\n    Stop Workers",
+    "LAB04 'A Test' calls '注入故障'": "    注入故障    网线被拔    worker-1\n    Stop Workers",
     "LAB05 A failure of 'cd /a'": "    Given Run On Node    head    cd /a; ls\n    Then Stop Workers",
     "LAB05 A failure of 'cd /b'": "    在节点上执行    head    命令=cd /b\\nls\n    Stop Workers",
     "LAB05 A failure of 'cd /c'": "    Wait Until Keyword Succeeds    2x    1 s    Run On Node    head    cd /c; ls",
@@ -51,8 +51,8 @@ RIGHT = [
             "cat > a <<'END'\\nb; c\\nd\\nEND",
         )
     ),
-    "    [Template]    Disconnect Node From The Network\n    # NODE\n    head\n    worker-1",
-    "    [Template]    Disconnect Node From The Network\n    head",
+    "    [Template]    Stop Workers\n    # NODE\n    head\n    worker-1",
+    "    [Template]    Stop Workers\n    head",
     "    Given Inject Fault    frozen    head\n    Then Stop Workers\n    [Teardown]    Heal Every Fault",
 ]
 

@@ -28,12 +28,11 @@ PARTIAL_RESULT_CHECKS = {
     "worker_should_have_been_drained",
 }
 """The checks that read a result, but not whether it is a success. They satisfy only the dry run."""
-PRECONDITIONS = {"ensure_the_cluster_is_running", "ensure_the_cluster_is_stopped"}
+PRECONDITIONS = {"the_cluster_is_running", "the_cluster_is_stopped"}
 SUPERVISED_PRECONDITION = "The Supervised Cluster Is Running"
 ACTIONS = {
     *PRECONDITIONS,
     *("inject_fault", "heal_every_fault", "simulate_failure", "flap_the_network_link", "kill_cluster_processes_on"),
-    *("cut_the_power", "restore_the_power", "disconnect_node_from_the_network", "reconnect_node_to_the_network"),
     *("kill_the_supervisor", "start_workload", "stop_workload", "start_counting_repairs"),
 }
 """The keywords that change something, and say nothing about how the cluster takes it."""

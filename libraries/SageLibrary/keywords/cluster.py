@@ -39,24 +39,24 @@ class ClusterKeywords(Component):
         return self.store_result(self.context.cluster.start_cluster())
 
     @keyword(tags=[OPERATION_TAG])
-    def ensure_the_cluster_is_running(self) -> None:
+    def the_cluster_is_running(self) -> None:
         """Starts every node that is not running, as a precondition. Fails if the start fails on any node.
 
         Some cluster managers restart a running cluster when asked to start it. The start is therefore skipped if the
         cluster is already healthy and has no supervisor.
 
-        | Ensure The Cluster Is Running |
+        | Given The Cluster Is Running |
         """
         ensure_cluster_running(self.context)
 
     @keyword(tags=[OPERATION_TAG])
-    def ensure_the_cluster_is_stopped(self) -> None:
+    def the_cluster_is_stopped(self) -> None:
         """Stops the cluster, as a precondition. Fails if any node cannot be stopped.
 
         An external cluster manager, such as ``ray up``, might leave behind processes or files that break later tests.
         When such a manager is under test, ``sage-cluster`` is used to stop the cluster.
 
-        | Ensure The Cluster Is Stopped |
+        | Given The Cluster Is Stopped |
         """
         cluster = self.context.cluster
         result = self.store_result(

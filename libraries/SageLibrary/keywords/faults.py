@@ -331,7 +331,7 @@ class FaultKeywords(Component):
     def inject_fault(self, kind: Faults, target: Target, **options: str) -> None:
         """Injects a fault and verifies that it took effect.
 
-        The fault stays active until `Heal Every Fault` is called, but for five minutes at most.
+        The fault stays active until `Heal Every Fault` is called, but for five minutes at most; longer on a slow lab.
 
         Fails if no node matches ``target``. The test is inconclusive if the fault has no effect, or if the lab
         does not support it. ``sage-lab vocabulary fault`` lists the faults and their ``options``.
@@ -352,14 +352,6 @@ class FaultKeywords(Component):
         for fault in heal_all(self.context.lab):
             logger.info(f"healed: {fault.kind.value} on {', '.join(fault.targets)}")
         restore_after_healing(self.context)
-
-    @keyword(tags=make_fault_tags("raylet killed"))
-    def simulate_failure(self, worker: NodeName) -> None:
-        """Kills the worker's raylet with SIGKILL, through the cluster manager. Fails if no raylet runs there.
-
-        | Simulate Failure | worker-2 |
-        """
-        self.context.cluster.workers.simulate_failure(worker)
 
     @keyword(tags=make_fault_tags("unplugged"))
     def flap_the_network_link(self, node: NodeName, times: int, down: timedelta, up: timedelta) -> None:

@@ -1,4 +1,4 @@
-"""Keywords that create and remove the lab, and switch its nodes' power and network."""
+"""Keywords that create and remove the lab, and change the software on its nodes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,6 @@ from sage_harness.waiting import scale_seconds
 from sage_lab import Capability
 from sage_lab.model import list_topology_nodes
 from SageLibrary.component import ApplicationComponent
-from SageLibrary.tags import make_fault_tags
 
 DEFAULT_WORKER_COUNT = 2
 TEARDOWN_LOCK_TIMEOUT = timedelta(minutes=1)
@@ -181,30 +180,6 @@ class LabKeywords(ApplicationComponent):
         timeline_html = self.context.timeline.render_html_chart()
         logger.info(timeline_html or "no node was seen in any state", html=bool(timeline_html))
 
-    @keyword(tags=make_fault_tags("unplugged", leaves_fault_active=True))
-    def disconnect_node_from_the_network(self, node: NodeName) -> None:
-        """Disconnects the node from the cluster network until `Reconnect Node To The Network`.
-
-        The lab can still run commands on the node, over its separate control link.
-
-        Fails if the link cannot be changed. Skips the test if the lab does not support it.
-
-        | Disconnect Node From The Network | worker-2 |
-        """
-        self.skip_unless_supported(Capability.UNPLUG)
-        self.context.lab.node(node).unplug()
-
-    @keyword
-    def reconnect_node_to_the_network(self, node: NodeName) -> None:
-        """Reconnects the node to the cluster network after `Disconnect Node From The Network`.
-
-        Fails if the link cannot be changed. Skips the test if the lab does not support it.
-
-        | Reconnect Node To The Network | worker-2 |
-        """
-        self.skip_unless_supported(Capability.UNPLUG)
-        self.context.lab.node(node).plug()
-
     @keyword
     def install_ray(self, ray: str, *nodes: NodeName) -> None:
         """Installs the given Ray release at ``/opt/ray`` on the nodes, replacing any release already there.
@@ -238,28 +213,6 @@ class LabKeywords(ApplicationComponent):
         for node in self.context.lab.nodes:
             self.context.cleanups.add(partial(self.shell_on, node.name, RESTORE_PYTHON_SCRIPT))
             self.shell_on(node.name, DISABLE_PYTHON_SCRIPT)
-
-    @keyword(tags=make_fault_tags("power cut", leaves_fault_active=True))
-    def cut_the_power(self, node: NodeName) -> None:
-        """Powers the node off without a shutdown, until `Restore The Power`. Its disk is kept.
-
-        Fails if the node cannot be powered off. Skips the test if the lab does not support it.
-
-        | Cut The Power | worker-2 |
-        """
-        self.skip_unless_supported(Capability.POWER)
-        self.context.lab.node(node).power_off()
-
-    @keyword
-    def restore_the_power(self, node: NodeName) -> None:
-        """Powers the node on after `Cut The Power`. Does not start Ray.
-
-        Fails if the node does not boot. Skips the test if the lab does not support it.
-
-        | Restore The Power | worker-2 |
-        """
-        self.skip_unless_supported(Capability.POWER)
-        self.context.lab.node(node).power_on()
 
     def _make_ray_lean(self) -> None:
         for node in self.context.lab.nodes:

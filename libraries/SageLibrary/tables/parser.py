@@ -41,7 +41,7 @@ class FaultTableParser(Parser):
             test.config(
                 tags=["destructive", *map(escape, row.tags), *defaults.tags], timeout=f"{TEST_TIMEOUT_SECONDS} s"
             )
-            test.setup.config(name="Ensure The Cluster Is Running")
+            test.setup.config(name="The Cluster Is Running")
             test.teardown.config(name="Clean Up After The Test")
             named = [f"{name}={escape(text)}" for name, text in row.named_arguments.items()]
             test.body.create_keyword(row.keyword, [*map(escape, row.arguments), *named], lineno=row.number)

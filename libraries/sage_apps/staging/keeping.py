@@ -19,7 +19,7 @@ APPLICATION_SETUP_KEYWORDS = frozenset(
     {
         "bring_the_lab_up",
         "configure",
-        "ensure_the_cluster_is_running",
+        "the_cluster_is_running",
         "get_setting",
         "heal_every_fault",
         "install_requirements",
@@ -37,7 +37,7 @@ APPLICATION_SETUP_KEYWORDS = frozenset(
 def prepare_for_keyword(session: ApplicationSession, method_name: str) -> None:
     """Give a keyword the cluster that it would find in a cold run, unless an application is using the kept one."""
     context = session.context
-    if method_name == "ensure_the_cluster_is_running":
+    if method_name == "the_cluster_is_running":
         take_over_warm_cluster(session)
     if not (warm := session.warm) or method_name in APPLICATION_SETUP_KEYWORDS:
         return

@@ -78,7 +78,7 @@ def recover_lab(lab: Lab) -> None:
 
 
 def _repair_nodes(lab: Lab) -> None:
-    """Heal all faults, and undo `Cut The Power` and `Disconnect Node From The Network`, which record none."""
+    """Heal all faults, and power on and plug in any node that was left off or unplugged without a fault."""
     heal_all(lab, WAIT_SECONDS * lab.slowdown)
     for node in lab.nodes:
         with suppress(LabError):  # check_ready names the node, and the command that starts it

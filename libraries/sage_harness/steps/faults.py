@@ -22,7 +22,7 @@ from sage_harness.vocabulary.faults import (
 from sage_harness.vocabulary.target import Target
 from sage_harness.waiting import scale_seconds
 from sage_lab import Capability
-from sage_lab.faults import Family, Fault, FaultKind, Place, heal_all, inject, kind_of
+from sage_lab.faults import LEASE, Family, Fault, FaultKind, Place, heal_all, inject, kind_of
 from sage_lab.faults.agent import call_on_node
 from sage_lab.faults.on_node.actor_faults import find_victims
 from sage_results.recording import recording
@@ -245,7 +245,14 @@ def inject_on_nodes(
         option.name: defaults_from_config[option.of_cluster] for option in kind_of(kind).options if option.of_cluster
     }
     option_values |= group_options_by_fault([kind.value], options)[kind.value]
-    return inject(context.lab, kind, *nodes, duration=duration.total_seconds() or None, **option_values)
+    return inject(
+        context.lab,
+        kind,
+        *nodes,
+        duration=duration.total_seconds() or None,
+        lease=scale_seconds(LEASE),
+        **option_values,
+    )
 
 
 def restore_after_healing(context: Context) -> None:

@@ -44,8 +44,8 @@ KEYWORD_BY_SHELL_COMMAND_REGEX = {
     r"\b(pkill|killall|kill)\b": "Inject Fault    raylet killed",
     r"\b(nft|iptables)\b": "Inject Fault    isolated",
     r"\btc\s+qdisc\b": "Inject Fault    delayed",
-    r"\bip\s+link\s+set\b": "Disconnect Node From The Network",
-    r"\b(reboot|poweroff|shutdown|halt)\b": "Cut The Power",
+    r"\bip\s+link\s+set\b": "Inject Fault    unplugged",
+    r"\b(reboot|poweroff|shutdown|halt)\b": "Inject Fault    power cut",
     r"\bfallocate\b": "Inject Fault    disk full",
 }
 RUN_ON_NODE_KEYWORDS = {"runonnode", "在节点上执行"}

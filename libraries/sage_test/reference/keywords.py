@@ -44,6 +44,7 @@ SELF_TEST_KEYWORD_GROUPS = (
     "Command line",
     "Configuration files",
     "SSH connections",
+    "Simulated failures",
     "Stress",
     "Soak",
     "resources/stress.resource",
@@ -63,6 +64,11 @@ class Keyword:
     doc: str
     group: str
     chinese: str = ""
+
+    @property
+    def is_self_test(self) -> bool:
+        """Return whether the keyword tests only `sage_cluster` itself."""
+        return self.group in SELF_TEST_KEYWORD_GROUPS
 
     @property
     def summary(self) -> str:
@@ -93,7 +99,7 @@ def load_keywords() -> list[Keyword]:
         group = str(path.relative_to(BUNDLED_DATA_DIRECTORY))
         resource_keywords = [_make_keyword(doc, group, chinese_names) for doc in _load_keyword_docs(path)]
         all_keywords += sorted(resource_keywords, key=lambda keyword: keyword.name)
-    return sorted(all_keywords, key=lambda keyword: keyword.group in SELF_TEST_KEYWORD_GROUPS)
+    return sorted(all_keywords, key=lambda keyword: keyword.is_self_test)
 
 
 def load_ssh_library_keywords() -> list[Keyword]:

@@ -35,9 +35,10 @@ _CHINESE_FILLER_PATTERN = re.compile("\u6a21\u62df|\u6d4b\u8bd5|\u7684")  # simu
 def search_entries(query: str, entries: Iterable[ReferenceEntry]) -> list[ReferenceEntry]:
     """Return the entries that match the query, best match first. Small typos are tolerated.
 
-    An entry matches if it has every word, if the query has one of its phrases, or if they share rare words.
+    An entry matches if it has every word, if the query has one of its phrases, or if they share rare words. The
+    keywords that test only `sage_cluster` come last, unless the query is the name of one.
     """
-    terms_by_name, twin_by_name = _load_search_terms()
+    terms_by_name = _load_search_terms()
     search_terms, units = query.lower().split(), _split(query)
     phrases_by_entry = [
         (entry, [_split(phrase) for phrase in (entry.word, entry.chinese, *terms_by_name.get(entry.word, []))])
@@ -61,19 +62,17 @@ def search_entries(query: str, entries: Iterable[ReferenceEntry]) -> list[Refere
         if score or phrase_share or share > MIN_SHARED_WEIGHT:
             scored.append((score / len(search_terms) + PHRASE_MATCH_WEIGHT * phrase_share + share, -len(name), entry))
     ranked = [entry for _, _, entry in sorted(scored, key=lambda item: item[:2], reverse=True)]
-    positions = {entry.word: position for position, entry in enumerate(ranked)}
-
-    def rank(position: int) -> float:
-        return max(position, positions.get(twin_by_name.get(ranked[position].word, ""), -1) + 0.5)
-
-    return [ranked[position] for position in sorted(range(len(ranked)), key=rank)]
+    return sorted(
+        ranked,
+        key=lambda entry: entry.is_self_test and query.lower() not in {entry.word.lower(), entry.chinese.lower()},
+    )
 
 
 @cache
-def _load_search_terms() -> tuple[dict[str, list[str]], dict[str, str]]:
-    """Return the other words for each name, and the preferred name of each twin."""
+def _load_search_terms() -> dict[str, list[str]]:
+    """Return the other words for each name."""
     content = yaml.safe_load(get_bundled_path("resources/search-terms.yaml").read_text(encoding="utf-8"))
-    return {name: text.split(", ") for name, text in content["terms"].items()}, content["same as"]
+    return {name: text.split(", ") for name, text in content["terms"].items()}
 
 
 @cache

@@ -113,7 +113,7 @@ class ReferenceEntry:
     """An entry in the reference, which describes a keyword or a value that suites can use.
 
     ``kind`` is the entry's category, such as ``target``. ``chinese`` is the Chinese name, and may be empty. Only
-    keywords have ``arguments``.
+    keywords have ``arguments``. ``is_self_test`` marks a keyword that tests only `sage_cluster` itself.
     """
 
     kind: str
@@ -121,6 +121,7 @@ class ReferenceEntry:
     meaning: str
     chinese: str = ""
     arguments: tuple[str, ...] = ()
+    is_self_test: bool = False
 
 
 def list_argument_value_entries() -> list[ReferenceEntry]:

@@ -27,9 +27,9 @@ Fails
     Node Should Be    worker-1    running
 
 The Lab Broke
-    Cut The Power    worker-1
+    Inject Fault    power cut    worker-1
     Run On Node    worker-1    true
-    [Teardown]    Restore The Power    worker-1
+    [Teardown]    Heal Every Fault
 
 The Fault Did Not Take Effect
     [Documentation]    There is no raylet that could be killed.

@@ -32,7 +32,7 @@ Keywords Remove Only What Belongs To The Lab
     Node Should Run Only These Ray Processes    worker-1    raylet
     Kill Cluster Processes On    worker-1
     Node Should Have Stale Session Files    worker-1
-    Ensure The Cluster Is Stopped
+    The Cluster Is Stopped
     Node Should Be Clean    worker-1
 
 Fault Of The Whole Machine Is Skipped

@@ -24,7 +24,7 @@ MISTAKES = {
     "Connecting Should Fail    wrng key    head": "unknown SSH problem 'wrng key'; did you mean 'wrong key'?",
     "Scale The Cluster    add    new-wroker:22": "unknown node 'new-wroker:22'; did you mean 'new-worker'?",
     "When Inject Fualt    frozen    head": "'When Inject Fualt' found. Did you mean:\n    SageLibrary.Inject Fault",
-    "given The Clustr Is Running": "Did you mean:\n    cluster.The Cluster Is Running",
+    "given The Clustr Is Running": "Did you mean:\n    SageLibrary.The Cluster Is Running",
     "Node Should Bee    head": "Did you mean:\n    SageLibrary.Node Should Be",
     "Node Should Be    head": "expected 2 to 3 arguments, got 1",
     "Run On Node    head    true    timeout=half a day": "timeout: invalid duration 'half a day'",

@@ -65,7 +65,7 @@ def test_no_two_words_are_one_and_the_library_says_what_it_is() -> None:
 
 FAILURES = {
     "Start The Cluster": "there is no cluster yet; the suite needs 'Suite Setup",
-    "Disconnect Node From The Network    worker-1": "there is no lab yet; the suite needs 'Suite Setup",
+    "Inject Fault    unplugged    worker-1": "there is no lab yet; the suite needs 'Suite Setup",
     "The Operation Should Succeed": "no operation of this test has ended yet",
     "Node Should Be    head    sleeping": "unknown node state 'sleeping'",
     "Node Should Be    head    runing": "did you mean 'running'?",

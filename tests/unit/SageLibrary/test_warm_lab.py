@@ -49,8 +49,8 @@ def session(context):
     return session
 
 
-def run_ensure_keyword(session):
-    keeping.prepare_for_keyword(session, "ensure_the_cluster_is_running")
+def give_running_cluster(session):
+    keeping.prepare_for_keyword(session, "the_cluster_is_running")
     ensure_cluster_running(session.context)
 
 
@@ -58,7 +58,7 @@ def run_ensure_keyword(session):
 @pytest.mark.parametrize(("wanted", "installed", "stops"), [(["six"], [], 0), (["idna"], [["idna"]], 0), ([], [], 1)])
 def test_an_application_gets_exactly_its_own_packages(session, context, starts_first, wanted, installed, stops):
     if starts_first:
-        run_ensure_keyword(session)
+        give_running_cluster(session)
     packages.install_requirements(session, wanted)
     keeping.prepare_for_keyword(session, "job_should_survive")
     assert [call.args[1] for call in packages._install.call_args_list] == installed
@@ -70,7 +70,7 @@ def test_a_different_or_broken_cluster_is_stopped_with_its_own_configuration(ses
     context.configure_for_suite({"head.num_cpus": cpus})
     context.cluster.status_cluster.return_value.healthy = is_healthy
     wanted = context.cluster.config.load().model_dump()
-    run_ensure_keyword(session)
+    give_running_cluster(session)
     assert context.cluster.stops == [KEPT]
     assert context.cluster.config.load().model_dump() == wanted
 
@@ -78,7 +78,7 @@ def test_a_different_or_broken_cluster_is_stopped_with_its_own_configuration(ses
 @pytest.mark.parametrize("starts_first", [False, True])
 def test_a_suite_without_an_application_neither_gets_nor_leaves_a_kept_cluster(session, context, starts_first):
     if starts_first:
-        run_ensure_keyword(session)
+        give_running_cluster(session)
     keeping.prepare_for_keyword(session, "fault_should_be_repaired")
     assert (len(context.cluster.stops), context.cluster.start_cluster.call_count) == (1, 2 * starts_first)
     assert not context.cluster.config.get("deploy.requirements")
@@ -88,7 +88,7 @@ def test_a_suite_without_an_application_neither_gets_nor_leaves_a_kept_cluster(s
 def test_taking_a_cluster_over_never_writes_the_kept_settings_into_the_live_file(session, context, monkeypatch):
     written, write_text = [], Path.write_text
     monkeypatch.setattr(Path, "write_text", lambda path, text, **_: written.append(text) or write_text(path, text))
-    run_ensure_keyword(session)
+    give_running_cluster(session)
     assert KEPT not in written
     assert (context.cluster.stops, session.warm.record.config) == ([], "")
 

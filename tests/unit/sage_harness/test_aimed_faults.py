@@ -42,3 +42,11 @@ def test_an_eviction_says_once_that_it_assumes_a_drain(monkeypatch, fault, notes
     for worker in ("worker-1", "worker-2"):
         steps.inject_and_heal(context, Faults(fault), Target(worker), timedelta(0), {})
     assert context.rows.draft.notes == notes
+
+
+@pytest.mark.parametrize(("slowdown", "lease"), [(1.0, 300.0), (6.0, 1800.0)])
+def test_a_fault_outlasts_the_scaled_limits_of_a_slow_lab(monkeypatch, slowdown, lease):
+    monkeypatch.setattr("sage_harness.waiting._slowdown_factor", slowdown)
+    monkeypatch.setattr(steps, "inject", inject := MagicMock())
+    steps.inject_on_nodes(MagicMock(), steps.FaultKind.UNPLUGGED, ["worker-1"], timedelta(0), {})
+    assert inject.call_args.kwargs["lease"] == lease

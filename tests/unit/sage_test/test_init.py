@@ -118,5 +118,5 @@ def test_a_new_project_passes_the_style_check_which_has_our_rules(tmp_path, appl
     check = [Path(sys.executable).with_name("robocop"), "check", "robot"]
     done = subprocess.run(check, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    (tmp_path / "robot/own.robot").write_text("*** Test Cases ***\nOwn\n    Cut The Power    worker-1\n")
+    (tmp_path / "robot/own.robot").write_text("*** Test Cases ***\nOwn\n    Inject Fault    power cut    worker-1\n")
     assert "LAB04" in subprocess.run(check, cwd=tmp_path, capture_output=True, text=True, check=False).stdout

@@ -33,6 +33,7 @@ from sage_test.reference.keywords import (
 from sage_test.reference.markdown import render_markdown_page
 from sage_test.reference.search import search_entries
 from sage_test.reference.values import ReferenceEntry, list_argument_value_entries
+from SageLibrary import SageLibrary
 from SageLibrary.selftest.keywords.connection import SshProblem
 
 ROOT = Path(__file__).parents[3]
@@ -208,9 +209,25 @@ def test_people_find_a_word_by_their_own() -> None:
     entries = _load_entries()
     found = {phrase: [entry.word for entry in search_entries(phrase, entries)[:3]] for phrase in PHRASES}
     assert {phrase: words for phrase, words in found.items() if PHRASES[phrase] not in words} == {}
-    terms, twins = search._load_search_terms()
-    assert {*terms, *twins, *twins.values()} <= {entry.word for entry in entries}
+    assert set(search._load_search_terms()) <= {entry.word for entry in entries}
     assert search_entries("cluster is running", entries)[0].word == "The Cluster Is Running"
+
+
+@pytest.mark.parametrize("query", ["ssh", "config", "worker fails", "command"])
+def test_the_managers_own_keywords_come_last_in_a_search(query) -> None:
+    flags = [entry.is_self_test for entry in search_entries(query, _load_entries())]
+    assert flags == sorted(flags)
+    assert set(flags) == {False, True}
+
+
+def test_a_self_test_keyword_is_found_first_by_its_name() -> None:
+    assert search_entries("connecting should fail", _load_entries())[0].word == "Connecting Should Fail"
+
+
+def test_the_self_test_groups_are_those_of_the_package_selftest() -> None:
+    methods = {name.replace("_", " ").title(): method for name, method in SageLibrary().keywords.items()}
+    in_package = {name for name, method in methods.items() if ".selftest." in type(method.__self__).__module__}
+    assert in_package == {entry.word for entry in _load_entries() if entry.is_self_test} & set(methods)
 
 
 def test_other_packages_add_commands_and_help_lists_them() -> None:

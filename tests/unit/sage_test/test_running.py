@@ -191,7 +191,7 @@ def test_a_plan_names_tests_nodes_faults_and_minutes(tmp_path: Path) -> None:
         "*** Test Cases ***\n"
         "Breaks\n    [Tags]    destructive\n    [Template]    Fault Should Be Repaired\n"
         "    raylet killed    one worker    0 s\n    Power Cut    the head    4 s\n"
-        "Pulls\n    [Tags]    slow\n    When Disconnect Node From The Network    worker-2\n"
+        "Pulls\n    [Tags]    slow\n    When Inject Fault    unplugged    worker-2\n"
         "    Node Should Be Clean    @{NODES}\n"
         "Knows\n    Log    hello\n"
         "Misspelt\n    Unplugg    worker-1\n"
