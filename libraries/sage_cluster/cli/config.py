@@ -221,7 +221,7 @@ def _validate_and_print_summary(manager: ConfigManager, *, show_sources: bool = 
 
     loaded_config = manager.validate()
     if loaded_config.work.has_apps_or_jobs:
-        from sage_cluster.work_manager import pack_declared_workloads
+        from sage_cluster.steps.declared_work import pack_declared_workloads
 
         pack_declared_workloads(manager)
     open_port_warnings = (

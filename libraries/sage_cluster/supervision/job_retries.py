@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from sage_cli.waiting import Deadline
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.on_node.protocol import FailedJob
+from sage_cluster.steps.declared_work import DeclaredWork
 from sage_cluster.supervision.health import compute_backoff_seconds
 from sage_cluster.supervision.repair import Repairer
-from sage_cluster.work_manager import WorkManager
 
 FAILED_JOB_POLL_SECONDS = 5.0
 ENDED_JOB_POLL_SECONDS = 120.0
@@ -39,7 +39,7 @@ class JobRetrier:
     def __init__(self, repairer: Repairer) -> None:
         self._repairer = repairer
         self._context = repairer.context
-        self._work_manager = WorkManager(self._context)
+        self._declared_work = DeclaredWork(self._context)
         self._retry_deadlines: dict[str, _RetryDeadlines] = {}
         self._next_poll_deadline = Deadline(0)
         self._polled_intent_checksum = ""
@@ -58,11 +58,11 @@ class JobRetrier:
         checksum = self._context.coordinator.intent.checksum
         if run_ids_to_retry:
             with self._repairer.hold_cluster_lock("work"):
-                self._handle_failures(self._work_manager.poll_and_retry_failed_jobs(run_ids_to_retry=run_ids_to_retry))
+                self._handle_failures(self._declared_work.poll_and_retry_failed_jobs(run_ids_to_retry=run_ids_to_retry))
         elif self._next_poll_deadline.has_expired() or checksum != self._polled_intent_checksum:
             self._next_poll_deadline, self._polled_intent_checksum = Deadline(FAILED_JOB_POLL_SECONDS), checksum
             try:
-                jobs = self._work_manager.poll_jobs()
+                jobs = self._declared_work.poll_jobs()
                 self._handle_failures(jobs["failed"])
                 if jobs["have_all_ended"] and not self._retry_deadlines:
                     self._next_poll_deadline = Deadline(ENDED_JOB_POLL_SECONDS)
@@ -86,4 +86,4 @@ class JobRetrier:
                     event, node="work", job=job["name"], attempt=job["attempt"], error=job["error"]
                 )
         if unreported_jobs:
-            self._work_manager.poll_and_retry_failed_jobs(reported_run_ids=[job["run"] for job in unreported_jobs])
+            self._declared_work.poll_and_retry_failed_jobs(reported_run_ids=[job["run"] for job in unreported_jobs])

@@ -16,6 +16,7 @@ from sage_cluster.errors import ClusterBusyError, ConfigError, SageError
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.operation import Kind, get_operation_kind
 from sage_cluster.parallel import run_on_nodes
+from sage_cluster.steps.declared_work import DeclaredWork
 from sage_cluster.steps.former_heads import FormerHeadTracker
 from sage_cluster.steps.worker_steps import WorkerSteps
 from sage_cluster.supervision.applications import ApplicationMonitor
@@ -23,7 +24,6 @@ from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.job_retries import JobRetrier
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
-from sage_cluster.work_manager import WorkManager
 
 TASK_INTERVAL_SECONDS = 1.0
 log = logging.getLogger(__name__)
@@ -106,7 +106,7 @@ class MaintenanceTasks:
                 if (
                     should_head_run
                     and self._coordinator.intent.value(WORK_DIGEST_KEY)
-                    and (restored_workloads := WorkManager(self._context).restore_workloads())
+                    and (restored_workloads := DeclaredWork(self._context).restore_workloads())
                 ):
                     self._context.journal.record(
                         "work restored", work=[f"{status.kind} {status.name}" for status in restored_workloads]

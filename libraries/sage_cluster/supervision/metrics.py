@@ -12,10 +12,10 @@ from sage_cluster.errors import ConfigError
 from sage_cluster.model import SupervisorView
 from sage_cluster.provisioning.differences import is_restart_pending
 from sage_cluster.provisioning.releases import ReleaseTracker
+from sage_cluster.steps.declared_work import load_declared_workloads
 from sage_cluster.supervision.alerts import Event
 from sage_cluster.supervision.health import Health, NodeRecord
 from sage_cluster.supervision.leadership import Leadership
-from sage_cluster.work_manager import load_declared_workloads
 
 if TYPE_CHECKING:
     from wsgiref.simple_server import WSGIServer

@@ -15,7 +15,7 @@ from sage_cluster.errors import ConfigError
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.cluster_record import cluster_files
 from sage_cluster.on_node.declared_work import job_retries, work
-from sage_cluster.work_manager import load_declared_workloads
+from sage_cluster.steps.declared_work import load_declared_workloads
 
 SERVE = {"applications": [{"name": "shop", "import_path": "shop:app"}]}
 

@@ -8,7 +8,7 @@ from sage_cluster import ConfigManager
 from sage_cluster.deployment.local_work import pack_workload_files
 from sage_cluster.on_node.declared_work.work_packages import replace_paths_with_uploads
 from sage_cluster.on_node.declared_work.work_paths import PACKAGE_URI_PREFIX
-from sage_cluster.work_manager import load_declared_workloads, pack_declared_workloads
+from sage_cluster.steps.declared_work import load_declared_workloads, pack_declared_workloads
 from tests.support.cluster_command import call, unreachable_cluster
 from tests.support.projects import lay_out
 

@@ -38,7 +38,7 @@ def test_ended_jobs_are_polled_again_after_an_operation(tmp_path, monkeypatch, h
     path.write_text("head: {host: head}\n")
     answer = {"failed": [], "have_all_ended": have_all_ended}
     monkeypatch.setattr(job_retries, "FAILED_JOB_POLL_SECONDS", 0)
-    monkeypatch.setattr(job_retries.WorkManager, "poll_jobs", lambda _: polls.append(1) or answer)
+    monkeypatch.setattr(job_retries.DeclaredWork, "poll_jobs", lambda _: polls.append(1) or answer)
     retrier = job_retries.JobRetrier(Repairer(ClusterContext.of(ConfigManager(path))))
     for _ in range(3):
         retrier.poll_or_submit_retries(has_all_workers=True)

@@ -14,7 +14,7 @@ from sage_cluster.cli.main import main
 from sage_cluster.deployment.archive import pack_archive
 from sage_cluster.deployment.source_tree import UploadOptions, read_source_tree, select_upload_files
 from sage_cluster.errors import DeploymentError
-from sage_cluster.work_manager import pack_declared_workloads
+from sage_cluster.steps.declared_work import pack_declared_workloads
 from tests.support.projects import lay_out
 from tests.support.upload_refusals import paste_refusal
 

@@ -11,9 +11,9 @@ from sage_cluster.on_node.errors import CannotError
 from sage_cluster.provisioning.prepare import Preparation
 from sage_cluster.provisioning.release_record import Pin
 from sage_cluster.steps.application_pin import ApplicationPinner
+from sage_cluster.steps.declared_work import DeclaredWork
 from sage_cluster.steps.roll_guard import RollGuard
 from sage_cluster.supervision.repair import Repairer
-from sage_cluster.work_manager import WorkManager
 from tests.support import simulated_cluster
 from tests.support.shop import repair
 from tests.support.simulated_serve import ServingShop
@@ -47,7 +47,7 @@ def repair_head(shop):
     assert repair(shop.bob, "head") == {}
     context = ClusterContext.of(shop.bob.config)
     with Repairer(context).hold_cluster_lock("work"):
-        WorkManager(context).restore_workloads()
+        DeclaredWork(context).restore_workloads()
     assert shop._session == shop.raylets()["head"]["session"]
 
 
@@ -209,7 +209,7 @@ def test_an_application_starts_unpinned_on_two_releases_only_if_the_file_allows_
         full_disk.setattr(Preparation, "supply_pinned_release", fail)
         with Repairer(context).hold_cluster_lock("work"):
             ApplicationPinner(context).save(Pin())
-            result = WorkManager(context).start_workloads(remove_if_empty=False)
+            result = DeclaredWork(context).start_workloads(remove_if_empty=False)
     assert (result.success, "no space left" in result.message) == (may_mix, not may_mix)
     assert shop.alice.reconcile_cluster().success
     assert all(built == imported for built, imported in shop.watch())

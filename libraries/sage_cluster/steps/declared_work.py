@@ -80,7 +80,7 @@ def compute_workloads_digest(workloads: dict[str, Any]) -> str:
     return hashlib.sha256(json_bytes).hexdigest()[:8] if any(workloads.values()) else ""
 
 
-class WorkManager:
+class DeclaredWork:
     """Runs a cluster's configured jobs and Serve applications.
 
     Callers must hold the cluster's lock to start or retry any of them.
