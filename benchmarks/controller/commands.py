@@ -20,7 +20,7 @@ from sage_cluster.cli import main
 from sage_cluster.operations.journal import JournalEvent
 from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.state.paths import StatePaths
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervisor_process import SupervisorProcess
 
 COMMAND_TIMEOUT_SECONDS = 60.0
 MAX_FILES_IN_CONFIG_DIRECTORY = 16

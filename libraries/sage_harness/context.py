@@ -15,7 +15,7 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
 from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, DeploymentManager, OperationResult
 from sage_cluster.operations.operations import OperationRunner
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervisor_process import SupervisorProcess
 from sage_harness.cleanups import CleanupStack
 from sage_harness.gaps import MANAGERS_GAP, SUPERVISOR_GAP, GapError
 from sage_harness.labs.lab_choice import make_lab_environment

@@ -198,7 +198,7 @@
   harm: A script that waits for the head fails at its first look.
   caught_by: command-line / JSON Output Has The Expected Values
 - name: a supervisor that hangs is only asked to end
-  file: supervision/process.py
+  file: supervisor_process.py
   find: "for signal_number in (signal.SIGTERM, signal.SIGKILL):"
   put: "for signal_number in (signal.SIGTERM,):"
   harm: A stop fails, and the supervisor begins again what was stopped when it wakes up.

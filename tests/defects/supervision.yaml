@@ -32,16 +32,16 @@
   caught_by: recovery / Workers Can Be Configured To Survive A Head Crash
   subtle: true
 - name: no supervisor is started after a killed one
-  file: supervision/process.py
+  file: supervisor_process.py
   find: "        if self.is_running():\n            return None"
   put: "        if self.is_running() or self.died():\n            return None"
   harm: Once the supervisor was killed nothing is repaired any more.
   caught_by: recovery / The Cluster Outlives Its Supervisor
   subtle: true
 - name: two supervisors watch one cluster
-  file: supervision/process.py
-  find: "if is_service else SUPERVISE_OPERATION)\n                )"
-  put: "if is_service else SUPERVISE_OPERATION)\n                ) if not self.is_running() else None"
+  file: supervision/main.py
+  find: "if is_service else SUPERVISE_OPERATION)\n            )"
+  put: "if is_service else SUPERVISE_OPERATION)\n            ) if not process.is_running() else None"
   harm: A node is started twice at once.
   caught_by: recovery / A Second Supervisor Is Refused
   subtle: true
@@ -121,7 +121,7 @@
   caught_by: recovery / Briefly Unresponsive Node Is Not Restarted
   subtle: true
 - name: the supervisor is not told the passphrase that was typed
-  file: supervision/process.py
+  file: supervisor_process.py
   find: "[*argv, KEYS_ON_STDIN_OPTION] if key_file.decrypted_keys_by_path else argv"
   put: "argv"
   harm: Where keys have passphrases the start works, and then every node is lost and none is repaired.
@@ -184,7 +184,7 @@
   caught_by: field / Two Workers Can Run On One Machine
   subtle: true
 - name: the beginning of the supervisor's log explains its end
-  file: supervision/process.py
+  file: supervisor_process.py
   find: "{log_text[-1000:].strip()}"
   put: "{log_text[:1000].strip()}"
   harm: When a supervisor does not start, the error shows a problem from weeks ago, as the log is appended to.

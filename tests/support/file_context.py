@@ -12,7 +12,7 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.operations.operations import OperationRunner
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervisor_process import SupervisorProcess
 from sage_harness.cleanups import CleanupStack
 from sage_harness.context import Context
 

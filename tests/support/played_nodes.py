@@ -11,7 +11,7 @@ from sage_cluster.errors import ConnectTimeoutError, NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes, StartRequest
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.declared_work.serve_status import summarise_application
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervisor_process import SupervisorProcess
 
 SERVED_APPLICATION = summarise_application(
     "shop",

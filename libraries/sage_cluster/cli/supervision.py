@@ -27,13 +27,14 @@ def supervise(call: CliInvocation, service: bool, keys_on_stdin: bool) -> None:
     import json
 
     from sage_cluster.ssh import key_file
-    from sage_cluster.supervision.process import SupervisorProcess
+    from sage_cluster.supervision.main import run_supervisor
+    from sage_cluster.supervisor_process import SupervisorProcess
 
     if keys_on_stdin:
         key_file.decrypted_keys_by_path.update(json.load(sys.stdin))
     else:
         ask_for_passphrases(call)
-    SupervisorProcess(call.config_manager.path).run(is_service=service)
+    run_supervisor(SupervisorProcess(call.config_manager.path), is_service=service)
 
 
 @click.group(cls=Group)

@@ -52,7 +52,7 @@ def build_sage_cluster_package(platform: NodePlatform, settings: DeployConfig) -
             fix="install it on a machine that stays on instead: sage-cluster supervisor install",
         )
     files = tuple(_iter_source_files())
-    modules_to_test = ("sage_cluster.supervision.process",)
+    modules_to_test = ("sage_cluster.supervision.main",)
     wheel = Wheel(
         Path(),
         "sage-cluster",

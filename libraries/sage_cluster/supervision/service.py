@@ -36,7 +36,7 @@ from sage_cluster.on_node.system.authorized_keys import authorize
 from sage_cluster.parallel import run_on_nodes
 from sage_cluster.state.auth_token import read_or_create_token
 from sage_cluster.steps.declared_work import load_declared_workloads
-from sage_cluster.supervision.process import START_TIMEOUT_SECONDS, SupervisorProcess
+from sage_cluster.supervisor_process import START_TIMEOUT_SECONDS, SupervisorProcess
 from sage_cluster.waiting import wait_until
 
 LOCAL_MACHINE_LABEL = "this machine"

@@ -20,7 +20,7 @@ from sage_cluster.config.schema import Config, RecoveryConfig
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.membership import NodeStartRecord
 from sage_cluster.errors import ConfigError
-from sage_cluster.model import SupervisorView
+from sage_cluster.model import StatesByNode
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.operations.operations import PREEMPT_TIMEOUT_SECONDS
 from sage_cluster.state.writing import is_file_missing
@@ -59,7 +59,6 @@ THREAD_SWITCH_INTERVAL_SECONDS = 0.05
 """Thread switch interval. With the default 5 ms, 1,000 waiting threads request the GIL 200,000 times a second."""
 
 log = logging.getLogger(__name__)
-StatesByNode = dict[str, SupervisorView]
 PublishStatesCallback = Callable[[StatesByNode], None]
 """A callback that receives the states of all nodes, keyed by name, whenever one of them changes."""
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from sage_cluster.operations.journal import Journal
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervisor_process import SupervisorProcess
 from sage_harness.observers.masked_configuration import MaskedConfiguration
 from sage_lab import Capability, Lab, LabError
 from sage_lab.faults import events as fault_events

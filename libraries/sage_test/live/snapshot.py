@@ -12,7 +12,7 @@ from typing import Any
 import psutil
 
 from sage_cluster.operations.journal import Journal, JournalEvent
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervisor_process import SupervisorProcess
 from sage_lab.errors import LabError
 from sage_lab.faults import Family, active, kind_of
 from sage_lab.faults import events as fault_events

@@ -21,7 +21,7 @@ from sage_cluster.operations.journal import Journal
 from sage_cluster.ssh.connection import Target
 from sage_cluster.ssh.key_file import decrypt_key_file, decrypted_keys_by_path
 from sage_cluster.ssh.pool import SshPool
-from sage_cluster.supervision.process import KEYS_ON_STDIN_OPTION, SupervisorProcess
+from sage_cluster.supervisor_process import KEYS_ON_STDIN_OPTION, SupervisorProcess
 from tests.support.programs import make_program
 from tests.support.sshd import Sshd, make_key, public, running_sshd
 from tests.support.terminal import at_terminal

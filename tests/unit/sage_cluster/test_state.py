@@ -40,7 +40,7 @@ from sage_cluster.state.holder import (
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.lock import Lock, LockTimeoutError
 from sage_cluster.state.paths import StatePaths
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervisor_process import SupervisorProcess
 from sage_cluster.waiting import wait_until
 from tests.support.waiting import wait_for
 

@@ -18,7 +18,7 @@ import psutil
 import pytest
 
 from sage_cluster.operations.journal import Journal
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervisor_process import SupervisorProcess
 from sage_lab.faults.events import EVENT_LOG_FILE_NAME
 from sage_lab.lab import Lab
 from sage_lab.model import LabNode, NodeHealth

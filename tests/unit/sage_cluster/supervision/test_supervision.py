@@ -11,12 +11,13 @@ from pathlib import Path
 
 import pytest
 
+from sage_cluster import supervisor_process
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import SageError
 from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.state.paths import StatePaths
-from sage_cluster.supervision import process
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervision.main import run_supervisor
+from sage_cluster.supervisor_process import SupervisorProcess
 from tests.support.waiting import wait_for
 
 
@@ -47,7 +48,7 @@ def test_only_a_killed_supervisor_has_died(config_path: Path) -> None:
 
 
 def test_one_that_had_to_be_killed_by_its_end_is_not_missed(config_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(process, "STOP_TIMEOUT_SECONDS", 0.5)
+    monkeypatch.setattr(supervisor_process, "STOP_TIMEOUT_SECONDS", 0.5)
     supervision = SupervisorProcess(config_path)
     program = (
         "import signal, sys; from pathlib import Path; from sage_cluster.state.lock import Lock\n"
@@ -73,7 +74,7 @@ def test_one_supervises_until_it_is_ended(config_path: Path) -> None:
     supervision.await_running(process)
     assert supervision.begin() is None
     with pytest.raises(SageError, match=f"process {process.pid} supervises this cluster already"):
-        SupervisorProcess(config_path).run()
+        run_supervisor(SupervisorProcess(config_path))
     assert supervision.end() is True
     assert process.wait(5) == 0
     assert not supervision.is_running()
@@ -175,12 +176,13 @@ def test_it_survives_a_configuration_that_breaks_as_it_takes_the_lock(config_pat
     program = """
 import sys
 from pathlib import Path
-from sage_cluster.supervision.process import SupervisorProcess
+from sage_cluster.supervision.main import run_supervisor
+from sage_cluster.supervisor_process import SupervisorProcess
 path = Path(sys.argv[1])
 supervision = SupervisorProcess(path)
-held = supervision._lock.hold_exclusively
-supervision._lock.hold_exclusively = lambda operation: path.write_text("head: {head_port: 99999}") and held(operation)
-supervision.run()
+held = supervision.lock.hold_exclusively
+supervision.lock.hold_exclusively = lambda operation: path.write_text("head: {head_port: 99999}") and held(operation)
+run_supervisor(supervision)
 """
     with subprocess.Popen([sys.executable, "-c", program, str(config_path)]) as child:
         try:

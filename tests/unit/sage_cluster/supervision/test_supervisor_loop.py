@@ -27,10 +27,10 @@ from sage_cluster.ssh.connection import Target
 from sage_cluster.supervision import supervisor as supervisor_module
 from sage_cluster.supervision.health import RepairAction
 from sage_cluster.supervision.incidents import find_last_incidents
-from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.supervision.repair import RepairOutcome
 from sage_cluster.supervision.supervisor import Supervisor
 from sage_cluster.supervision.watcher import EventCallback, NodeWatcher
+from sage_cluster.supervisor_process import SupervisorProcess
 from tests.support.waiting import wait_for
 
 CONFIG = """\

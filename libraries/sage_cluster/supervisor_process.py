@@ -11,24 +11,19 @@ import os
 import signal
 import subprocess
 import sys
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, BinaryIO, cast
 
-from sage_cluster.config_manager import ConfigManager
-from sage_cluster.context import ClusterContext
-from sage_cluster.errors import ConfigNotFoundError, SageError
-from sage_cluster.nodes.program import load_node_sources
+from sage_cluster.errors import SageError
+from sage_cluster.model import StatesByNode
 from sage_cluster.on_node.protocol import LockHolder
-from sage_cluster.operation import SUPERVISE_OPERATION, SUPERVISE_SERVICE_OPERATION, Kind, get_operation_kind
-from sage_cluster.operations.operations import PREEMPT_SIGNAL
-from sage_cluster.provisioning.prepare import import_installers
+from sage_cluster.operation import Kind, get_operation_kind
 from sage_cluster.ssh import key_file
 from sage_cluster.state.holder import is_alive, is_from_earlier_release, is_local_holder, send_signal
 from sage_cluster.state.json_file import JsonFile
-from sage_cluster.state.lock import PRIVATE_FILE_MODE, Lock, LockTimeoutError, make_lock_open_error
+from sage_cluster.state.lock import PRIVATE_FILE_MODE, Lock, LockTimeoutError
 from sage_cluster.state.paths import StatePaths
-from sage_cluster.supervision.supervisor import StatesByNode, Supervisor
 from sage_cluster.waiting import wait_until
 
 START_TIMEOUT_SECONDS = 60.0
@@ -44,78 +39,25 @@ class SupervisorProcess:
     """Controls the supervisor process that belongs to a configuration file."""
 
     def __init__(self, config_path: Path) -> None:
-        self._config_path = config_path.absolute()
+        self.config_path = config_path.absolute()
         paths = StatePaths.for_config(config_path)
-        self._lock = Lock(paths.supervisor_lock)
-        self._states_file: JsonFile[StatesByNode] = JsonFile(
+        self.lock = Lock(paths.supervisor_lock)
+        self.states_file: JsonFile[StatesByNode] = JsonFile(
             paths.supervisor_states, _validate_node_states, {}, "waiting for its next update"
         )
         self.log_path = paths.supervisor_log
 
-    def run(self, *, is_service: bool = False) -> None:
-        """Run the supervisor until it receives SIGTERM or SIGINT, or until the configuration file is removed.
-
-        Set ``is_service`` when running as a systemd service. If another supervisor is running, a service waits for it
-        to exit, and any other caller gets a SageError. A service also keeps running after the cluster is stopped.
-        """
-        load_node_sources()
-        import_installers()
-        config_manager = ConfigManager(self._config_path)
-        config_manager.load()  # a missing or broken file fails now, not after the wait
-        while is_service and not wait_until(
-            lambda: not self.is_running(), START_TIMEOUT_SECONDS, interval_seconds=HOLDER_LOOKUP_TIMEOUT_SECONDS
-        ):
-            log.warning("%s: another supervisor is running; waiting for it to exit", self._config_path)
-        stop_signals = {signal.SIGTERM, signal.SIGINT}
-        with ExitStack() as stack:
-            # The lock's holder may be signalled at once, so block signals until their handlers are installed.
-            signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
-            stack.callback(signal.pthread_sigmask, signal.SIG_UNBLOCK, stop_signals)
-            # Read the configuration before taking the lock: once it holds the lock, a supervisor must survive a broken
-            # file.
-            context = ClusterContext.of(config_manager)
-            try:
-                supervisor = Supervisor(
-                    context,
-                    self._states_file.write_without_lock,
-                    self._lock.refresh_recorded_holder,
-                    is_service=is_service,
-                )
-            except ConfigNotFoundError:  # the file was just removed, which always makes a supervisor exit
-                return
-            try:
-                stack.enter_context(
-                    self._lock.hold_exclusively(SUPERVISE_SERVICE_OPERATION if is_service else SUPERVISE_OPERATION)
-                )
-            except LockTimeoutError as error:
-                raise SageError(
-                    f"process {self.pid()} supervises this cluster already",
-                    where=str(self._config_path),
-                    fix="let it continue, or stop the cluster first",
-                ) from error
-            except OSError as error:
-                raise make_lock_open_error("supervisor", self._lock.path, error) from error
-            self._states_file.path.unlink(missing_ok=True)  # left by a killed supervisor
-            for signal_number in stop_signals:
-                signal.signal(signal_number, lambda *_: supervisor.stop())
-            signal.signal(PREEMPT_SIGNAL, lambda *_: supervisor.yield_to_operator())
-            signal.pthread_sigmask(signal.SIG_UNBLOCK, stop_signals)
-            try:
-                supervisor.run()
-            finally:
-                self._states_file.path.unlink(missing_ok=True)
-
     def is_running(self) -> bool:
-        return self._lock.is_held()
+        return self.lock.is_held()
 
     def is_service(self) -> bool:
         """Return whether the local supervisor is a systemd service. systemd restarts such a supervisor if it exits."""
-        holder = self._lock.get_current_holder()
+        holder = self.lock.get_current_holder()
         return holder is not None and get_operation_kind(holder) is Kind.SERVICE
 
     def is_outdated(self) -> bool:
         """Return whether a supervisor from an earlier release is running on this machine."""
-        holder = self._lock.get_current_holder()
+        holder = self.lock.get_current_holder()
         return holder is not None and is_from_earlier_release(holder) and self.is_running()
 
     def end_outdated(self) -> None:
@@ -128,7 +70,7 @@ class SupervisorProcess:
 
     def died(self) -> int:
         """Return the last supervisor's pid if it was killed and no supervisor is running now. Otherwise return 0."""
-        holder = self._lock.read_recorded_holder()
+        holder = self.lock.read_recorded_holder()
         return holder["pid"] if holder and not self.is_running() else 0
 
     def begin(self) -> subprocess.Popen[bytes] | None:
@@ -141,11 +83,11 @@ class SupervisorProcess:
         self.end_outdated()
         if self.is_running():
             return None
-        argv = [sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(self._config_path), "supervise"]
+        argv = [sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(self.config_path), "supervise"]
         with self._open_log() as log_file:
             process = subprocess.Popen(
                 [*argv, KEYS_ON_STDIN_OPTION] if key_file.decrypted_keys_by_path else argv,
-                cwd=self._config_path.parent,
+                cwd=self.config_path.parent,
                 stdin=subprocess.PIPE if key_file.decrypted_keys_by_path else subprocess.DEVNULL,
                 stdout=log_file,
                 stderr=log_file,
@@ -164,7 +106,7 @@ class SupervisorProcess:
 
         # Wait until the supervisor has written its pid to the lock file. If it were killed after locking but before
         # writing, its death would go unnoticed.
-        wait_until(lambda: self._lock.get_current_holder() or has_exited(), START_TIMEOUT_SECONDS)
+        wait_until(lambda: self.lock.get_current_holder() or has_exited(), START_TIMEOUT_SECONDS)
         if not self.is_running():
             log_text = self.log_path.read_text(encoding="utf-8", errors="replace") if self.log_path.exists() else ""
             raise SageError(
@@ -177,7 +119,7 @@ class SupervisorProcess:
     def pid(self) -> int:
         """Return the supervisor's pid. Raises SageError if no supervisor is running."""
         if not self.is_running():
-            raise SageError("no supervisor is running", where=str(self._lock.path), fix="run 'sage-cluster start'")
+            raise SageError("no supervisor is running", where=str(self.lock.path), fix="run 'sage-cluster start'")
         return self._identify_lock_holder()["pid"]
 
     def end(self) -> bool:
@@ -192,32 +134,32 @@ class SupervisorProcess:
         if not is_local_holder(holder):
             raise SageError(
                 f"the supervisor is process {holder['pid']} on {holder['host']}, since {holder['since']}",
-                where=str(self._lock.path),
+                where=str(self.lock.path),
                 fix=f"stop the cluster on {holder['host']}",
             )
         for signal_number in (signal.SIGTERM, signal.SIGKILL):
             try:
-                send_signal(holder, signal_number, {self._lock.get_owner_uid(), os.geteuid()})
+                send_signal(holder, signal_number, {self.lock.get_owner_uid(), os.geteuid()})
             except PermissionError as error:
                 raise SageError(
                     f"process {holder['pid']}, which the supervisor's lock names, is another user's and is not "
                     "signalled",
-                    where=str(self._lock.path),
+                    where=str(self.lock.path),
                     fix="stop the cluster as the user who started it",
                 ) from error
             if wait_until(lambda: not self.is_running(), STOP_TIMEOUT_SECONDS):
                 if self.died():  # clear its entry from the lock file
-                    with suppress(LockTimeoutError), self._lock.hold_exclusively("end the supervisor"):
+                    with suppress(LockTimeoutError), self.lock.hold_exclusively("end the supervisor"):
                         pass
                 return True
-        raise SageError(f"the supervisor, process {holder['pid']}, survived SIGKILL", where=str(self._lock.path))
+        raise SageError(f"the supervisor, process {holder['pid']}, survived SIGKILL", where=str(self.lock.path))
 
     def states(self) -> StatesByNode:
         """Return the node states that the supervisor has published, keyed by node name.
 
         The result is empty if no supervisor is running.
         """
-        return self._states_file.read() if self.is_running() else {}
+        return self.states_file.read() if self.is_running() else {}
 
     def _open_log(self) -> BinaryIO:
         """Open the supervisor's log file for appending. If that fails, open the null device instead."""
@@ -231,14 +173,14 @@ class SupervisorProcess:
     def _identify_lock_holder(self) -> LockHolder:
         # A killed supervisor leaves its entry in the lock file until the next supervisor overwrites it.
         def get_live_holder() -> LockHolder | None:
-            holder = self._lock.read_recorded_holder()
+            holder = self.lock.read_recorded_holder()
             return holder if holder and (is_alive(holder) or not is_local_holder(holder)) else None
 
         holder = wait_until(get_live_holder, HOLDER_LOOKUP_TIMEOUT_SECONDS)
         if holder is None:
             raise SageError(
                 "an unnamed process holds the supervisor's lock",
-                where=str(self._lock.path),
+                where=str(self.lock.path),
                 fix="run the command as the user who started the cluster; else find the process by 'fuser' on that "
                 "file, and end it",
             )
