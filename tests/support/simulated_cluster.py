@@ -32,7 +32,7 @@ from sage_cluster.provisioning.environments.lock import EnvironmentLockfile
 from sage_cluster.provisioning.environments.node import NodeEnvironment
 from sage_cluster.provisioning.environments.packages import PackageCache
 from sage_cluster.ssh.pool import SshPool
-from sage_cluster.supervision.service import HeadService
+from sage_cluster.steps.supervisor_service import HeadService
 from sage_cluster.supervisor_process import SupervisorProcess
 from tests.support.simulated_sessions import REPLACEMENTS, SimulatedStream
 

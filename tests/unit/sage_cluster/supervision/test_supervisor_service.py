@@ -17,7 +17,7 @@ from sage_cluster.deployment.own_package import RUNTIME_DEPENDENCIES, build_sage
 from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
 from sage_cluster.errors import DeploymentError
 from sage_cluster.on_node.system import authorized_keys, systemd
-from sage_cluster.supervision import service
+from sage_cluster.steps import supervisor_service
 from tests.support.programs import make_program
 
 
@@ -61,8 +61,8 @@ def test_the_local_service_finds_the_programs_of_the_operator_s_path(tmp_path, m
     monkeypatch.setattr(sys, "executable", str(python))
     monkeypatch.setattr(systemd, "ensure_services_start_at_boot", lambda: None)
     monkeypatch.setattr(systemd, "install_unit", lambda _, argv: units.append(argv))
-    monkeypatch.setattr(service.SupervisorProcess, "is_service", lambda _: True)
-    service.LocalService(SimpleNamespace(config=ConfigManager(tmp_path / "config.yaml"))).install()
+    monkeypatch.setattr(supervisor_service.SupervisorProcess, "is_service", lambda _: True)
+    supervisor_service.LocalService(SimpleNamespace(config=ConfigManager(tmp_path / "config.yaml"))).install()
     as_a_service = subprocess.run(units[0], env={"PATH": os.defpath}, capture_output=True, text=True, check=False)
     assert as_a_service.stdout.startswith(str(proxy))
 
