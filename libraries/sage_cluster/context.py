@@ -15,6 +15,7 @@ from sage_cluster.operations.journal import Journal
 from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.progress import ProgressCallback, log_progress
 from sage_cluster.ssh.pool import SshPool
+from sage_cluster.supervisor_process import SupervisorProcess
 
 
 @dataclass(frozen=True)
@@ -55,6 +56,10 @@ class ClusterContext:
     @cached_property
     def membership(self) -> SharedMembership:
         return SharedMembership(self.config.path, self.coordinator)
+
+    @cached_property
+    def supervisor_process(self) -> SupervisorProcess:
+        return SupervisorProcess(self.config.path)
 
     @property
     def journal(self) -> Journal:

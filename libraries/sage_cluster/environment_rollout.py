@@ -5,7 +5,7 @@ The new environment is installed next to the old one, so that a failed switch ca
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 from sage_cluster.config.environment import (
     ENVIRONMENT_KEYS,
@@ -15,6 +15,7 @@ from sage_cluster.config.environment import (
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import DeploymentError, NodeError, RefusedError, SshError
 from sage_cluster.model import NodeResult, OperationResult, combine_error_kinds
+from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.provisioning.environments.image import has_moved_tag
 from sage_cluster.provisioning.environments.selection import (
@@ -25,10 +26,10 @@ from sage_cluster.provisioning.environments.selection import (
     save_selection,
 )
 from sage_cluster.provisioning.prepare import Preparation
+from sage_cluster.steps.cluster_start import start_cluster
+from sage_cluster.steps.cluster_stop import stop_for_restart
 from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.restart_check import prepare_restart
-
-ClusterAction = Callable[[], list[OperationResult]]
 
 
 class EnvironmentRollout:
@@ -74,13 +75,13 @@ class EnvironmentRollout:
             head, workers, check = get_head_node(config), get_worker_nodes(config), self._should_check
             prepare_restart(self._context, head, workers, "nothing was stopped", check=check, environment=self._target)
 
-    def start(self, start_cluster: ClusterAction, stop_cluster: ClusterAction) -> list[OperationResult]:
-        """Start the cluster in the environment that `stage` chose.
+    def start(self, request: StartRequest, *, is_reconcile: bool = False) -> list[OperationResult]:
+        """Start the cluster in the environment that `stage` chose, or else in the selected one.
 
         If the environment is new and the start fails, the cluster is restarted in the previous environment.
         """
         if not self._is_managed:
-            return start_cluster()
+            return start_cluster(self._context, request, is_reconcile=is_reconcile)
         environment_selection = self._initial_selection
         if self._is_changing_environment:
             environment_in_use = (
@@ -95,13 +96,13 @@ class EnvironmentRollout:
                 is_proven=False,
             )
             save_selection(self._context, environment_selection)
-        results = start_cluster()
+        results = start_cluster(self._context, request, is_reconcile=is_reconcile)
         if (
             not environment_selection.is_proven
             and environment_selection.previous is not None
             and (rollback_reasons := self._find_rollback_reasons(results))
         ):
-            return self._roll_back(environment_selection.previous, rollback_reasons, start_cluster, stop_cluster)
+            return self._roll_back(environment_selection.previous, rollback_reasons, request, is_reconcile=is_reconcile)
         if results[0].success:
             if not environment_selection.is_proven:
                 save_selection(self._context, environment_selection.model_copy(update={"is_proven": True}))
@@ -155,17 +156,18 @@ class EnvironmentRollout:
         self,
         previous_environment: str,
         reasons: Sequence[NodeResult | OperationResult],
-        start_cluster: ClusterAction,
-        stop_cluster: ClusterAction,
+        request: StartRequest,
+        *,
+        is_reconcile: bool,
     ) -> list[OperationResult]:
         failed, restored = map(self._context.config.describe_environment, (self._target.name, previous_environment))
         self._context.report("cluster", f"returning to {restored}")
         self._context.journal.record("environment rolled back", failed=self._target.name, restored=previous_environment)
-        stop_cluster()
+        stop_for_restart(self._context)
         if self._initial_hold:  # the previous Ray may be too old for a token
             self._context.coordinator.record_held_settings(self._initial_hold)
         save_selection(self._context, EnvironmentSelection(current=previous_environment))
-        results = start_cluster()
+        results = start_cluster(self._context, request, is_reconcile=is_reconcile)
         outcome_text = "runs again" if all(result.success for result in results) else "has problems too"
         rollback_error = NodeError(
             f"it did not come up with {failed}, and {outcome_text} with {restored}",

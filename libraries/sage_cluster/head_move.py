@@ -21,23 +21,29 @@ from sage_cluster.coordination.intent import (
 )
 from sage_cluster.coordination.unfinished import list_unfinished_operations
 from sage_cluster.coordination.witnesses import get_witnesses, is_majority, merge_record_entries
+from sage_cluster.environment_rollout import EnvironmentRollout
 from sage_cluster.errors import NodeError, SshError
+from sage_cluster.model import OperationResult
+from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, copy_node_for_new_cluster, get_head_node, get_worker_nodes
 from sage_cluster.on_node.cluster_record.intent import FINISHED_JOB_KEY_PREFIX
 from sage_cluster.operation import Kind
 from sage_cluster.provisioning.prepare import Preparation, StartKind
+from sage_cluster.steps.losses import warn_of_losses
 from sage_cluster.steps.restart_check import prepare_restart
+from sage_cluster.steps.results import with_warnings
+from sage_cluster.steps.supervisor import start_supervisor, stop_non_systemd_supervisor
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 CHECK_STATUS_ADVICE = "see 'sage-cluster status', then try again"
 
 
 class HeadMove:
-    """Prepares another machine to become the head. The caller must hold the cluster-wide lease.
+    """Makes another machine the head. The caller must hold the cluster-wide lease.
 
-    There are four steps: record the move in the cluster's shared state, stop the cluster, copy the shared state to the
-    new head, and update the configuration file. The caller then starts the new head. The move is listed as unfinished
-    until the new head has started. If the move is interrupted after any step, any operator can resume it.
+    There are five steps: record the move in the cluster's shared state, stop the cluster, copy the shared state to the
+    new head, update the configuration file, and start the cluster. The move is listed as unfinished until the new head
+    has started. If the move is interrupted after any step, any operator can resume it.
     """
 
     def __init__(self, context: ClusterContext, target: Worker) -> None:
@@ -59,6 +65,25 @@ class HeadMove:
         self._new_config = self._build_new_config()
         self._former_head_key = f"{FORMER_HEAD_KEY_PREFIX}{self._old_head.name}"
         self._is_old_head_stopped = False
+
+    def run(self, *, check: bool) -> list[OperationResult]:
+        """Take the steps that remain. With ``check``, first verify that Ray could start with the new head."""
+        context = self._context
+        if self._target.host == context.config.load().head.host:
+            self._coordinator.check_head_not_moved()
+            return self._start_cluster()
+        context.membership.check_can_record_starts()
+        if is_new_move := not self.is_recorded_in_shared_state:
+            self.record_in_shared_state(check=check)
+        stop_results = []
+        if is_new_move or self.is_state_transfer_pending():
+            stop_results.append(stop_non_systemd_supervisor(context))
+            warn_of_losses(context, [context.config.load().head.host])
+            self.stop_old_cluster()
+        if not self.transfer_state_to_new_head():
+            return [*stop_results, start_supervisor(context)]
+        head_result, *other_results = self._start_cluster()
+        return [*stop_results, with_warnings(head_result, self.warnings), *other_results]
 
     @property
     def is_recorded_in_shared_state(self) -> bool:
@@ -162,6 +187,10 @@ class HeadMove:
         return not new_intent.value(NEW_HEAD_HOST_KEY) and any(
             entry.kind == Kind.MOVE for entry in list_unfinished_operations(new_intent)
         )
+
+    def _start_cluster(self) -> list[OperationResult]:
+        # Nothing is staged, because a move keeps the cluster's environment and release.
+        return EnvironmentRollout(self._context).start(StartRequest(keeps_release=True))
 
     def _build_new_config(self) -> Config:
         data = apply_overrides(

@@ -13,7 +13,7 @@
   caught_by: lifecycle / Stop Leaves Nothing Behind
 - name: a restart starts without stopping
   file: cluster_manager.py
-  find: "            stop_results = self._stop_for_restart()"
+  find: "            stop_results = stop_for_restart(self._context)"
   put: "            stop_results = [self.head.status() and OperationResult(\"stop\")]"
   harm: A restart changes nothing, and says that it did.
   caught_by: lifecycle / Restart Creates A New Ray Session With The Same Nodes
@@ -31,8 +31,8 @@
   caught_by: command-line / The Info Command Shows The Configured Head Port
   subtle: true
 - name: a stopped head stays wanted
-  file: head_manager.py
-  find: "self._context.membership.mark_unwanted([self._config.load().head.host])"
+  file: steps/stop.py
+  find: "context.membership.mark_unwanted([context.config.load().head.host])"
   put: pass
   harm: The supervisor starts the head that a person has just stopped.
   caught_by: lifecycle / The Head Starts And Stops Alone
@@ -51,9 +51,9 @@
   caught_by: scaling / Powered-Off Worker Can Be Removed Once Ray Marks It Dead
   subtle: true
 - name: a stopped worker stays wanted
-  file: worker_manager.py
-  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        warn_of_losses(self._context, [node.name for node in nodes])\n        return self._worker_steps.stop(nodes, force)"
-  put: "        return self._worker_steps.stop(nodes, force)"
+  file: steps/stop.py
+  find: "    context.membership.mark_unwanted(node.name for node in nodes)\n    warn_of_losses(context, [node.name for node in nodes])\n    return WorkerSteps(context).stop(nodes, force)"
+  put: "    return WorkerSteps(context).stop(nodes, force)"
   harm: The supervisor starts what a person has just stopped.
   caught_by: recovery / A Worker That An Operator Stopped Is Not Restarted
 - name: every remote command works
@@ -122,9 +122,9 @@
   caught_by: recovery / Start Command Reports A Worker That Loses Power
   subtle: true
 - name: a worker that was out of reach when it was stopped is started again
-  file: worker_manager.py
-  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        warn_of_losses(self._context, [node.name for node in nodes])\n        return self._worker_steps.stop(nodes, force)"
-  put: "        results = self._worker_steps.stop(nodes, force)\n        self._membership.mark_unwanted(result.name for result in results if result.success)\n        return results"
+  file: steps/stop.py
+  find: "    context.membership.mark_unwanted(node.name for node in nodes)\n    warn_of_losses(context, [node.name for node in nodes])\n    return WorkerSteps(context).stop(nodes, force)"
+  put: "    results = WorkerSteps(context).stop(nodes, force)\n    context.membership.mark_unwanted(result.name for result in results if result.success)\n    return results"
   harm: A machine that an operator took out of service runs Ray again as soon as its cable is back.
   caught_by: scaling / Unreachable Worker Does Not Block Others From Joining
   subtle: true
@@ -172,7 +172,7 @@
   subtle: true
 - name: a supervisor that hangs in a repair keeps the cluster from being stopped
   file: cluster_manager.py
-  find: "_run_and_wrap_result(\"end the supervisor\", self.supervision.end)"
+  find: "run_and_wrap_result(\"end the supervisor\", self.supervision.end)"
   put: pass
   harm: Whoever wants to stop the cluster is told that it is busy, until that process is killed by hand.
   caught_by: recovery / Hung Supervisor Does Not Block A Stop

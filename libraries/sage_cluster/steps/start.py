@@ -7,9 +7,9 @@ agent processes are still starting. Both manual starts and repairs use this modu
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Collection
+from collections.abc import Collection, Iterator
 from concurrent.futures import Future
-from contextlib import closing
+from contextlib import closing, contextmanager
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.model import OperationResult
@@ -36,42 +36,61 @@ class HeadAndWorkersStarter:
         self._head_start_attempts = 0
         self._head_ready_or_failed = threading.Event()
         self._head_future: Future[HeadStartResult] = Future()
+        self._already_supervised_names: frozenset[str] = frozenset()
+        self._head_attempts_before_workers = 0
+        self._was_head_starting = False
+        self._workers_result: OperationResult | None = None
 
-    def run(
-        self, before_starting_workers: Callable[[], None] = lambda: None
-    ) -> tuple[HeadStartResult, OperationResult | None]:
-        """Start the head and then the workers, and return both results.
+    def run(self) -> tuple[HeadStartResult, OperationResult | None]:
+        """Start the head and then the workers, and return both results as `finish` does."""
+        with self.starting_head():
+            self.start_workers()
+        return self.finish()
 
-        The workers' result is None if the head did not start. ``before_starting_workers`` is called when the head is
-        ready for workers to join, and also if the head fails to start. The workers are started in the calling thread,
-        so that Ctrl-C can interrupt them.
+    @contextmanager
+    def starting_head(self) -> Iterator[None]:
+        """Start the head in another thread, and wait for that thread at the end of the block.
+
+        The block begins when the head is ready for workers to join, and also if the head fails to start.
         """
-        membership, already_supervised_names = self._context.membership, self._context.membership.read_wanted_nodes()
+        self._already_supervised_names = self._context.membership.read_wanted_nodes()
         thread = threading.Thread(target=self._start_head, name="start-head", daemon=True)
         with closing(self._prepared_starts):
             thread.start()
             while not self._head_ready_or_failed.wait(SIGNAL_POLL_SECONDS):
                 pass
-            head_attempts_before_workers, is_head_starting = self._head_start_attempts, not self._head_future.done()
-            if is_head_starting:  # record the head before any worker, in case this process is killed
-                membership.mark_wanted([self._config.head.host])
-            before_starting_workers()
-            workers_result = (
-                self._start_workers(self._prepared_starts)
-                if is_head_starting or self._head_future.result().is_running
-                else None
-            )
+            self._head_attempts_before_workers = self._head_start_attempts
+            self._was_head_starting = not self._head_future.done()
+            if self._was_head_starting:  # record the head before any worker, in case this process is killed
+                self._context.membership.mark_wanted([self._config.head.host])
+            yield
             join_threads([thread])
             self._prepared_starts.release_unused_containers()
+
+    def start_workers(self) -> None:
+        """Start the workers, unless the head has failed. Call this method inside `starting_head`.
+
+        The workers are started in the calling thread, so that Ctrl-C can interrupt them.
+        """
+        if self._was_head_starting or self._head_future.result().is_running:
+            self._workers_result = self._start_workers(self._prepared_starts)
+
+    def finish(self) -> tuple[HeadStartResult, OperationResult | None]:
+        """Return the results of the head and the workers, after `starting_head` has ended.
+
+        If the head needed a second attempt, the workers are started again. If it did not start, the workers that were
+        not wanted before are stopped, and the workers' result is None.
+        """
+        membership, already_supervised_names = self._context.membership, self._already_supervised_names
         head_result = self._head_future.result()
         if head_result.is_running:  # a second attempt has a new session, which the workers have to join
             return (
                 head_result,
-                workers_result
-                if self._head_start_attempts == head_attempts_before_workers
+                self._workers_result
+                if self._head_start_attempts == self._head_attempts_before_workers
                 else self._start_workers(None),
             )
-        if workers_result:  # the head failed after all
+        if self._workers_result:  # the head failed after all
             newly_supervised_workers = [node for node in self._workers if node.name not in already_supervised_names]
             membership.mark_unwanted(
                 {self._config.head.host, *(node.name for node in newly_supervised_workers)} - already_supervised_names
