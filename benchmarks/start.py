@@ -22,11 +22,11 @@ from benchmarks.samples import Sample, count_rounds_without_background_load, mea
 from sage_cli.data import find_data_path
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.protocol import NodeSpec
 from sage_cluster.on_node.session.sessions import TEMP_DIR_VARIABLE
 from sage_cluster.on_node.starting.ray_arguments import DYNAMIC_AGENT_PORT_OPTIONS
 from sage_cluster.on_node.starting.start import build_ray_start_argv
+from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_lab import Lab
 
 MANAGER_VARIANT, PLAIN_RAY_START_VARIANT = "manager", "floor"

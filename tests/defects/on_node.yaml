@@ -79,7 +79,7 @@
   caught_by: command-line / Dry Run Reports A Port In Use
   subtle: true
 - name: what setup_commands set is lost, except for the PATH
-  file: on_node/environment.py
+  file: on_node/system/environment.py
   find: "environ = {**environ, \"PATH\": f\"{ray.parent}:{search_path}\"}"
   put: "environ = {\"PATH\": f\"{ray.parent}:{search_path}\"}"
   harm: After `module load cuda` Ray starts without its libraries, and tasks on the GPU fail.
@@ -248,7 +248,7 @@
   harm: A machine that is configured twice counts as two workers that run, and the stop of one ends the other.
   caught_by: command-line / Two Workers On One Host Cannot Share A Temp Dir
 - name: "~ does not mean the home directory in ray_command and python_path"
-  file: on_node/environment.py
+  file: on_node/system/environment.py
   find: "shutil.which(str(Path(program).expanduser()), path=search_path)"
   put: "shutil.which(program, path=search_path)"
   harm: A Ray in the home directory is not found where the configuration says that it is.

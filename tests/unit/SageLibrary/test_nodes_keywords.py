@@ -16,8 +16,8 @@ from robot.api import SkipExecution
 
 from sage_cluster import ConfigManager
 from sage_cluster.nodes.spec import get_worker_nodes
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.starting.start import build_ray_start_argv
+from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_harness.blame import classify_error
 from sage_harness.context import Context
 from sage_harness.not_checked import Omissions

@@ -24,7 +24,7 @@ from sage_cluster.on_node.deploy.store import (
     ReleaseStore,
     sync_file_system,
 )
-from sage_cluster.on_node.environment import RayEnvironment, environment_of
+from sage_cluster.on_node.system.environment import RayEnvironment, environment_of
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import (

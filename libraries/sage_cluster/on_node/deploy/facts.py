@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.store import DeployError
-from sage_cluster.on_node.environment import RayEnvironment, run
+from sage_cluster.on_node.system.environment import RayEnvironment, run
 from sage_cluster.on_node.timeouts import describe_query_error
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from sage_cluster.on_node.deploy.store import (
     ReleaseStore,
     compute_file_sha256,
 )
-from sage_cluster.on_node.environment import RayEnvironment, run
+from sage_cluster.on_node.system.environment import RayEnvironment, run
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -231,7 +231,7 @@ def _query_nodes_with_fallbacks(spec: NodeSpec, address: str) -> list[RayNodeInf
             return _query_state_api(spec, address)
         except DASHBOARD_QUERY_ERRORS as error:
             dashboard_problem = f"state API: {type(error).__name__}: {error}"
-    from sage_cluster.on_node.environment import environment_of
+    from sage_cluster.on_node.system.environment import environment_of
 
     # The head may need its Ray installation to drain workers. Report a wrong ray_command now, before a worker joins.
     environment_of(spec)
@@ -304,7 +304,7 @@ def run_in_ray_python(spec: NodeSpec, timeout: float, program: str, *arguments: 
     """Run a program with the Python and settings of this node's Ray. Raises RayDoesNotAnswerError."""
     import subprocess
 
-    from sage_cluster.on_node.environment import environment_of, run
+    from sage_cluster.on_node.system.environment import environment_of, run
 
     environment = environment_of(spec)
     try:

@@ -16,8 +16,8 @@ from sage_cluster.on_node.session.sessions import find_session_processes
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from sage_cluster.on_node.environment import RayEnvironment
     from sage_cluster.on_node.protocol import EnvironResponse, NodeSpec
+    from sage_cluster.on_node.system.environment import RayEnvironment
 
 TOKEN_FILE_NAME = "sage_cluster_auth_token"  # noqa: S105
 AUTH_MODE_VARIABLE = "RAY_AUTH_MODE"

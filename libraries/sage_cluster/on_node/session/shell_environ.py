@@ -71,7 +71,7 @@ def export_environ(spec: LoginSpec) -> EnvironResponse:
 
 def _build_configured_environ(spec: NodeSpec) -> dict[str, str]:
     from sage_cluster.on_node.deploy.environ import build_release_environ
-    from sage_cluster.on_node.environment import environment_of
+    from sage_cluster.on_node.system.environment import environment_of
 
     environment = environment_of(spec)
     environ = {**os.environ, **environment.environ}

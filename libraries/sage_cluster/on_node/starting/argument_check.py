@@ -8,12 +8,12 @@ import subprocess
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.environment import RayEnvironment, run
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.session.authentication import AUTH_DISABLED_ENVIRON
 from sage_cluster.on_node.starting.launcher import get_ray_launcher_argv
 from sage_cluster.on_node.starting.ray_arguments import get_option_value
 from sage_cluster.on_node.starting.versions import VersionMismatchError, get_unsupported_option_reason
+from sage_cluster.on_node.system.environment import RayEnvironment, run
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -9,10 +9,10 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.session import state_files
 from sage_cluster.on_node.starting.versions import get_unsupported_option_reason
+from sage_cluster.on_node.system.environment import RayEnvironment
 
 STORAGE_DIR_NAME = "sage_cluster_gcs_storage"
 STORAGE_PATH_OPTION = "gcs_storage_path"

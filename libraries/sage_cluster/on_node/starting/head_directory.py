@@ -23,8 +23,8 @@ from sage_cluster.on_node.waiting import wait_until
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from sage_cluster.on_node.environment import RayEnvironment
     from sage_cluster.on_node.protocol import StartSpec
+    from sage_cluster.on_node.system.environment import RayEnvironment
 
 WORKER_TEMP_DIR_MIN_VERSION = (2, 55)
 

@@ -8,7 +8,6 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.session.authentication import AUTH_DISABLED_ENVIRON, build_token_environ
@@ -18,6 +17,7 @@ from sage_cluster.on_node.starting.fork_choice import build_fork_environ
 from sage_cluster.on_node.starting.launcher import PreloadedRayCli
 from sage_cluster.on_node.starting.resources import increase_open_file_limit
 from sage_cluster.on_node.starting.start import build_ray_environ, start_node
+from sage_cluster.on_node.system.environment import environment_of
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import StartResponse, StartSpec

@@ -16,7 +16,7 @@ import tempfile
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.environment import RayEnvironment, python_of_script
+from sage_cluster.on_node.system.environment import RayEnvironment, python_of_script
 from sage_cluster.on_node.system.interfaces import (
     GLOO_INTERFACE_VARIABLE,
     NODE_ADDRESS_VARIABLE,

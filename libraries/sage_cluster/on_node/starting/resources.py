@@ -17,8 +17,8 @@ from sage_cluster.on_node.starting.ray_arguments import (
 from sage_cluster.on_node.system import cgroups
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.environment import RayEnvironment
     from sage_cluster.on_node.protocol import StartSpec
+    from sage_cluster.on_node.system.environment import RayEnvironment
 
 MIN_OBJECT_STORE_BYTES = 75 * 1024 * 1024
 DESIRED_OPEN_FILE_LIMIT = 65536

@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.cluster_record import member_mark
 from sage_cluster.on_node.deploy.environ import build_release_environ
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.main import write_prefixed_line
 from sage_cluster.on_node.ray_api.ray_view import query_dashboard, query_ray_nodes, report_dead_raylets
@@ -76,6 +75,7 @@ from sage_cluster.on_node.starting.start_advice import (
 )
 from sage_cluster.on_node.starting.versions import versions_from_environ, versions_to_environ
 from sage_cluster.on_node.system import cgroups
+from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_cluster.on_node.system.interfaces import build_network_variables, get_gloo_variables
 from sage_cluster.on_node.system.logind import get_logout_cleanup_warnings
 from sage_cluster.on_node.system.ports import (

@@ -10,8 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.system.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.system.login_shell import EnvironmentNotFoundError
 from sage_cluster.on_node.system.processes import get_environ_value
 from sage_cluster.on_node.timeouts import describe_query_error

@@ -8,7 +8,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from sage_cluster.on_node.environment import run
+from sage_cluster.on_node.system.environment import run
 
 SEATS_DIRECTORY = Path("/run/systemd/seats")
 PROC_CGROUP_PATH = Path("/proc/self/cgroup")

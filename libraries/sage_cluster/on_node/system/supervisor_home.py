@@ -8,9 +8,9 @@ import subprocess
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.cluster_record import cluster_files
-from sage_cluster.on_node.environment import run
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.system import systemd
+from sage_cluster.on_node.system.environment import run
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import ChangeResponse, ServiceResponse, ServiceSpec

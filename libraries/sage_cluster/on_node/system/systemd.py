@@ -13,8 +13,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.cluster_record.cluster_files import write_private_file_atomically
-from sage_cluster.on_node.environment import run
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.system.environment import run
 from sage_cluster.on_node.waiting import wait_until
 
 if TYPE_CHECKING:

@@ -12,9 +12,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import build_release_environ
-from sage_cluster.on_node.environment import RayEnvironment, environment_of
 from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.starting.ray_arguments import get_resource_amount
+from sage_cluster.on_node.system.environment import RayEnvironment, environment_of
 from sage_cluster.on_node.system.file_tail import read_tail
 from sage_cluster.on_node.system.login_shell import EnvironmentNotFoundError, open_scratch_file
 from sage_cluster.on_node.system.private_shell import COMMAND_VARIABLE, RUN_COMMAND_SCRIPT

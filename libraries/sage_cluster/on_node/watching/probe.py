@@ -130,8 +130,8 @@ def _read_cluster_wide_fields(spec: NodeSpec, head_raylet: Process | None) -> Op
 def _get_versions_if_requested(spec: ProbeSpec, raylet: Process | None) -> OptionalProbeFields:
     if not spec["versions"]:
         return {}
-    from sage_cluster.on_node.environment import environment_of
     from sage_cluster.on_node.starting.versions import query_ray_versions, versions_from_environ
+    from sage_cluster.on_node.system.environment import environment_of
 
     return {
         "versions": versions_from_environ(raylet.environ if raylet else ()) or query_ray_versions(environment_of(spec))

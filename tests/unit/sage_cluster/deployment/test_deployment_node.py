@@ -20,8 +20,8 @@ from sage_cluster.on_node.deploy.facts import list_installed_packages
 from sage_cluster.on_node.deploy.install import check_imports
 from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME
 from sage_cluster.on_node.deploy.store import DeployError, ReleaseStore, list_process_pythonpaths
-from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.session.sessions import TEMP_DIR_VARIABLE
+from sage_cluster.on_node.system.environment import environment_of
 from tests.support.nodes import Make, Node
 from tests.support.projects import lay_out
 from tests.support.waiting import wait_for

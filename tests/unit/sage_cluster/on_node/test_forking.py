@@ -8,9 +8,9 @@ import sys
 
 import pytest
 
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.starting.fork_choice import build_fork_environ
 from sage_cluster.on_node.starting.launcher import get_ray_launcher_argv
+from sage_cluster.on_node.system.environment import RayEnvironment
 from tests.support.programs import make_program
 from tests.support.waiting import wait_for
 

@@ -6,9 +6,9 @@ import pytest
 
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.starting.keepalive import KEEPALIVE_INTERVAL_KEY, SYSTEM_CONFIG_OPTION
 from sage_cluster.on_node.starting.start import build_ray_start_argv
+from sage_cluster.on_node.system.environment import RayEnvironment
 
 KEEPALIVE_TIMEOUT_KEY = "grpc_client_keepalive_timeout_ms"
 

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from sage_cluster.on_node.environment import environment_of, find_environment
 from sage_cluster.on_node.system import conda as conda_module
 from sage_cluster.on_node.system import login_shell
+from sage_cluster.on_node.system.environment import environment_of, find_environment
 from sage_cluster.on_node.system.login_shell import EnvironmentNotFoundError, login_environ
 from tests.support.programs import make_program
 from tests.support.ray_program import head_spec

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.session.state_files import get_state_directory
 from sage_cluster.on_node.session.stop import force_stop, stop
@@ -20,6 +19,7 @@ from sage_cluster.on_node.starting.gcs_storage import (
 )
 from sage_cluster.on_node.starting.start import start
 from sage_cluster.on_node.starting.versions import VersionMismatchError
+from sage_cluster.on_node.system.environment import RayEnvironment
 from tests.support.programs import make_program
 from tests.support.ray_program import fake_ray, head_spec
 

@@ -6,8 +6,8 @@ import pytest
 
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.spec import get_worker_nodes
-from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.system import ports
+from sage_cluster.on_node.system.environment import environment_of
 from sage_cluster.on_node.system.interfaces import (
     GLOO_INTERFACE_VARIABLE,
     NODE_INTERFACE_VARIABLE,

@@ -14,7 +14,6 @@ from typing import Any
 
 import pytest
 
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.protocol import RayletEndpoint
@@ -23,6 +22,7 @@ from sage_cluster.on_node.session.session_files import list_unarchived_log_dirs,
 from sage_cluster.on_node.starting import addresses, preflight
 from sage_cluster.on_node.starting import start as start_module
 from sage_cluster.on_node.system import ports
+from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_cluster.on_node.system.ports import DEFAULT_ROUTE_PROBE_ADDRESS, find_unreachable_raylets, is_routable
 from tests.support.ports import free_port
 from tests.support.ray_program import head_spec, worker_spec

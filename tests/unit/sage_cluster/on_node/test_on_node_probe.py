@@ -170,7 +170,14 @@ def test_a_status_loads_only_what_it_needs(fakes: Fakes, tmp_path: Path) -> None
     assert json.loads(done.stdout.removeprefix(ANSWER_PREFIX))["nodes"] == [row("abc")]
     loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
     assert "sage_cluster.on_node.ray_api.ray_view" in loaded
-    assert not loaded & {"sage_cluster.on_node.environment", "dataclasses", "pathlib", "shutil", "subprocess", "typing"}
+    assert not loaded & {
+        "sage_cluster.on_node.system.environment",
+        "dataclasses",
+        "pathlib",
+        "shutil",
+        "subprocess",
+        "typing",
+    }
 
 
 def test_a_head_whose_ray_does_not_answer_says_why(fakes: Fakes, tmp_path: Path) -> None:

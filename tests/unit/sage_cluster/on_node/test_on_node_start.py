@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.session.sessions import TEMP_DIR_VARIABLE, find_session_processes
 from sage_cluster.on_node.starting import start as start_module
 from sage_cluster.on_node.starting.start import RayStartFailedError, build_ray_start_argv, plan_start, start
+from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_cluster.on_node.system.login_shell import EnvironmentNotFoundError
 from tests.support.ports import free_port
 from tests.support.processes import LISTEN, Fakes

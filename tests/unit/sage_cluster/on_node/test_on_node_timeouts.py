@@ -10,10 +10,10 @@ import pytest
 
 from sage_cluster.config.schema import ClusterConfig
 from sage_cluster.on_node.deploy import facts
-from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.starting import preflight, versions
 from sage_cluster.on_node.system import conda, login_shell
+from sage_cluster.on_node.system.environment import environment_of
 from sage_cluster.on_node.timeouts import get_timeout_factor
 from tests.support.programs import make_program
 from tests.support.ray_program import head_spec

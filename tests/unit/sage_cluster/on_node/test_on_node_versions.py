@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from sage_cluster.on_node.environment import RayEnvironment, find_environment
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.session.authentication import check_auth_environment, get_token_if_supported
@@ -23,6 +22,7 @@ from sage_cluster.on_node.starting.versions import (
     versions_from_environ,
     versions_to_environ,
 )
+from sage_cluster.on_node.system.environment import RayEnvironment, find_environment
 from tests.support.programs import make_program
 from tests.support.ray_program import fake_ray, worker_spec
 

@@ -9,11 +9,11 @@ import pytest
 
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.session.private_directories import hide_saved_logs
 from sage_cluster.on_node.starting.preflight import create_temp_dir
+from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_cluster.on_node.system.login_shell import login_environ
 from sage_cluster.on_node.watching.health_check import run_health_check
 

@@ -12,11 +12,11 @@ import pytest
 from sage_cluster.config.check import iter_setting_warnings
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.clock import warn_on_clock_skew
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.starting import addresses, preflight, resources, versions
 from sage_cluster.on_node.starting.start_advice import get_start_failure_advice
 from sage_cluster.on_node.system import cgroups, ports
+from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_cluster.on_node.watching import conditions
 from tests.support.ports import free_port
 from tests.support.ray_program import head_spec, worker_spec

@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from sage_cluster.on_node import environment
 from sage_cluster.on_node.cluster_record import cluster_files
 from sage_cluster.on_node.session import state_files
 from sage_cluster.on_node.starting.limit_watch import LimitWatch, find_limit_error
+from sage_cluster.on_node.system import environment
 from sage_cluster.on_node.system.file_lock import lock_exclusively
 from sage_cluster.on_node.system.login_shell import EnvironmentNotFoundError, login_environ
 from sage_cluster.ssh.connection import CommandResult

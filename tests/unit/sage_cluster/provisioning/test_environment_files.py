@@ -11,7 +11,7 @@ from sage_cluster.deployment import tools
 from sage_cluster.deployment.lockfile import LockedPackage
 from sage_cluster.errors import CommandTimeoutError, DeploymentError, NodeError
 from sage_cluster.nodes.spec import get_head_node
-from sage_cluster.on_node.environment import environment_of
+from sage_cluster.on_node.system.environment import environment_of
 from sage_cluster.on_node.system.login_shell import EnvironmentNotFoundError
 from sage_cluster.provisioning.environments import packages
 from sage_cluster.provisioning.environments.lock import EnvironmentLockfile, Platform

@@ -15,9 +15,9 @@ from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import make_message_reader
-from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.starting.launcher import PreloadedRayCli, get_ray_launcher_argv
 from sage_cluster.on_node.starting.start import STAGE_ACCEPTING_WORKERS, STAGE_RAY_START_RUNNING
+from sage_cluster.on_node.system.environment import RayEnvironment
 from tests.support.played_nodes import play_nodes
 from tests.support.waiting import wait_for
 

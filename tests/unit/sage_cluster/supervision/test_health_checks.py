@@ -8,7 +8,7 @@ import pytest
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import ConnectionLostError
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
-from sage_cluster.on_node.environment import RayEnvironment
+from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_cluster.on_node.watching.health_check import get_gpu_driver_warnings, run_health_check
 from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.incidents import find_last_incidents
