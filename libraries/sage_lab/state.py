@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from sage_cli.atomic_file import replace_file
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
 from sage_lab.errors import LabError, LabNameError, LabNotUpError, SweepError
 from sage_lab.ledger import Ledger, register_undo_handler
@@ -267,8 +268,6 @@ def reject_lab_from_newer_release(directory: Path) -> None:
         raise LabError(format_problem, where=str(directory / LAB_DESCRIPTION_FILE_NAME), fix=UPGRADE_ADVICE)
 
 
-def write_json_atomically(path: Path, content: object) -> None:
-    """Atomically write ``content`` to a file as JSON."""
-    temporary_path = path.with_suffix(".new")
-    temporary_path.write_text(json.dumps(content) + "\n", encoding="utf-8")
-    temporary_path.replace(path)
+def write_json_atomically(path: Path, content: object, *, durable: bool = True) -> None:
+    """Atomically write ``content`` to a file as JSON, and sync it to disk if ``durable`` is true."""
+    replace_file(path, f"{json.dumps(content)}\n".encode(), durable=durable)

@@ -55,8 +55,8 @@
   subtle: true
 - name: what a killed writer left keeps the configuration from ever being changed
   file: state/writing.py
-  find: "    try:\n        temp_path.unlink(missing_ok=True)\n        flags"
-  put: "    try:\n        flags"
+  find: "    try:\n        temp_path.unlink(missing_ok=True)\n        replace_file("
+  put: "    try:\n        replace_file("
   harm: "After a power cut in the wrong moment every `config set`, start and stop fails with 'File exists'."
   caught_by: configuration / Removing A Worker Preserves The Rest Of The Config File
   subtle: true
@@ -117,8 +117,8 @@
   subtle: true
 - name: a saved configuration loses its mode and owner
   file: state/writing.py
-  find: "            if not private:"
-  put: "            if private:"
+  find: keep_owner_and_mode=not private
+  put: keep_owner_and_mode=private
   harm: After one 'config set' or 'worker add' the colleagues who share the cluster cannot read its configuration.
   caught_by: configuration / Adding A Worker Preserves The List Format
   subtle: true

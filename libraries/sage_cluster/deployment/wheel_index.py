@@ -6,11 +6,11 @@ Nodes still check the digest of every file that they receive.
 from __future__ import annotations
 
 import json
-import secrets
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, cast
 
+from sage_cli.atomic_file import replace_file
 from sage_cluster.deployment.wheel import FileRange, PackageFile, Wheel, read_wheel
 
 INDEX_FILE_SUFFIX = ".index-2.json"
@@ -31,9 +31,8 @@ def read_cached_wheel(path: Path) -> Wheel:
             return _deserialize_wheel(path, index_data)
     wheel = read_wheel(path)
     with suppress(OSError):  # a full or read-only cache only costs time
-        temp_file = index_path.with_name(f".{secrets.token_hex(8)}")
-        temp_file.write_text(json.dumps({**_serialize_wheel(wheel), "signature": stat_signature}), encoding="utf-8")
-        temp_file.replace(index_path)
+        index_text = json.dumps({**_serialize_wheel(wheel), "signature": stat_signature})
+        replace_file(index_path, index_text.encode(), durable=False)  # a damaged index is written again
     return wheel
 
 

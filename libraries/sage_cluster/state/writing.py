@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import errno
 import os
-import stat
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from sage_cli.atomic_file import replace_file, sync_directory
 from sage_cluster.errors import ConfigBusyError, ConfigError
 from sage_cluster.state.lock import LOCK_ADVICE_BY_ERRNO, PRIVATE_FILE_MODE, Lock, LockTimeoutError
 
@@ -90,27 +90,25 @@ def write_text_atomically(
     To detect edits by other programs, pass an earlier result of `get_file_version` as ``expected_file_version``. Raises
     ConcurrentWriteError if the file has changed since then, and ConfigError if the write fails.
     """
+
+    def check_unchanged() -> None:
+        if expected_file_version is not None and get_file_version(target) != expected_file_version:
+            raise ConcurrentWriteError
+
     # A fixed name is safe under the lock, and lets the next writer replace a killed writer's leftover.
     temp_path = target.with_name(f".{target.name}.new")
     try:
         temp_path.unlink(missing_ok=True)
-        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC | os.O_NOFOLLOW
-        with os.fdopen(os.open(temp_path, flags, PRIVATE_FILE_MODE), "wb") as file:
-            if not private:
-                _copy_owner_and_mode(target, file.fileno())
-            file.write(text.encode("utf-8"))
-            file.flush()
-            if durable:
-                os.fsync(file.fileno())
-        if expected_file_version is not None and get_file_version(target) != expected_file_version:
-            temp_path.unlink()
-            raise ConcurrentWriteError
-        temp_path.replace(target)
-        if durable:
-            _sync_directory(target.parent)
+        replace_file(
+            target,
+            text.encode("utf-8"),
+            mode=PRIVATE_FILE_MODE,
+            keep_owner_and_mode=not private,
+            durable=durable,
+            temp_path=temp_path,
+            before_rename=check_unchanged,
+        )
     except OSError as error:
-        with suppress(OSError):  # the original error is reported below
-            temp_path.unlink(missing_ok=True)
         raise make_file_error("be written", target, error) from error
 
 
@@ -134,28 +132,9 @@ def remove_file_durably(target: Path) -> None:
     """
     try:
         target.unlink(missing_ok=True)
-        _sync_directory(target.parent)
+        sync_directory(target.parent)
     except OSError as error:
         raise make_file_error("be removed", target, error) from error
-
-
-def _sync_directory(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
-
-
-def _copy_owner_and_mode(target: Path, descriptor: int) -> None:
-    try:
-        target_stat = target.stat()
-    except FileNotFoundError:
-        return
-    temp_file_stat = os.fstat(descriptor)
-    if (target_stat.st_uid, target_stat.st_gid) != (temp_file_stat.st_uid, temp_file_stat.st_gid):
-        os.fchown(descriptor, target_stat.st_uid, target_stat.st_gid)
-    os.fchmod(descriptor, stat.S_IMODE(target_stat.st_mode))
 
 
 def make_file_error(action: str, path: Path, error: OSError | RuntimeError) -> ConfigError:

@@ -5,9 +5,9 @@ import os
 
 import pytest
 
+from sage_cli import atomic_file
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.coordination.membership import Membership
-from sage_cluster.state import writing
 from tests.support.played_nodes import play_nodes
 
 
@@ -35,7 +35,7 @@ def fill_disk(monkeypatch):
             os.close(descriptor)
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    monkeypatch.setattr(writing, "os", FullDiskOs())
+    monkeypatch.setattr(atomic_file, "os", FullDiskOs())
 
 
 @pytest.mark.parametrize(
