@@ -18,6 +18,10 @@ from functools import cache
 from itertools import pairwise
 
 PUBLIC_PACKAGES = ("sage_cluster", "sage_lab", "sage_lab.faults")
+SHOWN_MEMBERS_BY_CLASS = {"ClusterContext": ("of", "close")}
+"""The members that users call, for classes whose other members serve only the package itself."""
+HIDDEN_LAST_ARGUMENTS = {"ClusterContext.of": "pool"}
+"""Optional last arguments that only this project's tests pass."""
 PAGE_INTRODUCTION = """\
 # Python API
 
@@ -48,6 +52,8 @@ def _format_signature(function: ast.FunctionDef, class_name: str = "") -> str:
     """
     decorators = {ast.unparse(decorator).rpartition(".")[2] for decorator in function.decorator_list}
     arguments = re.sub(r"^(self|cls)\b(, )?", "", ast.unparse(function.args))
+    if hidden_argument := HIDDEN_LAST_ARGUMENTS.get(f"{class_name}.{function.name}"):
+        arguments = arguments.partition(f", {hidden_argument}:")[0]
     return_type = ast.unparse(function.returns) if function.returns else "None"
     if function.name == "__init__":
         return f"{class_name}({arguments})"
@@ -103,7 +109,8 @@ def _format_class(cls: type) -> Iterator[str]:
     for name, item in _format_members(cls):
         if name == "__init__" or not name.startswith("_"):
             list_item_by_member.setdefault(name, item)
-    yield "\n".join(list_item_by_member.values())
+    shown_members = SHOWN_MEMBERS_BY_CLASS.get(cls.__name__, list_item_by_member)
+    yield "\n".join(list_item_by_member[name] for name in shown_members)
 
 
 def _format_api_entry(name: str, value: object) -> Iterator[str]:

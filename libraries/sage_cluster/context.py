@@ -22,7 +22,8 @@ from sage_cluster.supervisor_process import SupervisorProcess
 class ClusterContext:
     """The objects that all managers of a cluster share.
 
-    These are the configuration, the SSH connections, the locks, the journal and the progress callback.
+    These are the configuration, the SSH connections, the locks, the journal and the progress callback. Create a context
+    with `of`, and pass it to each manager as ``context``.
     """
 
     pool: SshPool
@@ -36,7 +37,10 @@ class ClusterContext:
         report: ProgressCallback = log_progress,
         pool: SshPool | None = None,
     ) -> Self:
-        """Create a context. Without ``config_manager``, the default configuration file is used."""
+        """Create a context. Without ``config_manager``, the default configuration file is used.
+
+        ``report`` is called with a node's name and each phase that the node reaches, from any thread.
+        """
         config = config_manager or ConfigManager()
         coordinator = Coordinator(config, report, pool)
         return cls(coordinator.pool, OperationRunner(config.path, report, coordinator), report)

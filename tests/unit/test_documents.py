@@ -64,6 +64,13 @@ def test_the_python_api_is_current() -> None:
     assert "`stop_cluster(*, force" in page
 
 
+def test_the_python_api_shows_no_internals_of_the_context() -> None:
+    page = _script("list_api").render_page()
+    entry = page.partition("### ClusterContext\n")[2].partition("\n### ")[0]
+    assert re.findall(r"^- `([\w.]+)", entry, re.MULTILINE) == ["ClusterContext.of", "close"]
+    assert not re.findall("Coordinator|SshPool|OperationRunner|SharedConfig|SharedMembership|RayNodes", page)
+
+
 def test_the_command_reference_is_current() -> None:
     page = (ROOT / "docs" / "commands.md").read_text(encoding="utf-8")
     assert page == add_details("commands.md", _script("list_commands").render_page()), "run 'make docs'"
