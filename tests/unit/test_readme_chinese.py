@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,8 @@ ROOT = Path(__file__).parents[2]
 ENGLISH = (ROOT / "README.md").read_text(encoding="utf-8")
 CHINESE = (ROOT / "README.zh-CN.md").read_text(encoding="utf-8")
 BLOCK = re.compile(r"^```\w*\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+[CHINESE_TABLE] = [block for block in BLOCK.findall(CHINESE) if "[模板]" in block]
+"""The only block that the English README lacks."""
 
 
 def headings(text: str) -> list[int]:
@@ -20,7 +23,7 @@ def headings(text: str) -> list[int]:
 
 def commands(text: str) -> list[list[str]]:
     """The blocks that hold commands, without what is said of them; the picture of words is no such block."""
-    blocks = [found for found in BLOCK.findall(text) if "v           v" not in found]
+    blocks = [found for found in BLOCK.findall(text) if "v           v" not in found and found != CHINESE_TABLE]
     return [[re.sub(r"\s+# .*", "", line) for line in block.splitlines()] for block in blocks]
 
 
@@ -47,3 +50,7 @@ def test_the_chinese_readme_has_what_the_english_one_has(of: object) -> None:
 def test_the_tables_have_the_same_rows() -> None:
     heads = {"page"}
     assert rows(CHINESE) == [cell for cell in rows(ENGLISH) if cell not in heads]
+
+
+def test_the_chinese_table_is_from_the_tested_suite_of_the_guide(guide: Callable[[str], str]) -> None:
+    assert CHINESE_TABLE in guide("suite robot/zh-CN/morning.robot")
