@@ -3,44 +3,21 @@
 sage-cluster: |
   ### Cluster set-ups
 
-  Each row names the tests that check it, below `tests/`.
-
-  | set-up | behaviour | test |
-  |---|---|---|
-  | **Python and Ray** | | |
-  | conda, mamba, micromamba, pixi | found by name in the usual places, or through `setup_commands` or the login shell; activation scripts run | `test_on_node_environment.py`, `test_real_environments.py` |
-  | venv, uv, poetry | selected by `python_path` or `ray_command`; `uv run ray` never syncs | `test_node_program.py`, `test_real_environments.py` |
-  | `pip install --user`, `uv tool`, `pipx`, pyenv | `ray` is found in `~/.local/bin` or on the login shell's `PATH`; its shebang gives the Python | `test_on_node_environment.py` |
-  | a Python that runs only after `module load` | put that into `setup_commands`; the managers then use the node's `python3`, so an older one than 3.9 needs a wrapper script as `python_path` | `test_node_program.py` |
-  | variables or an activation in `~/.bashrc` | Debian's file skips them outside a terminal, also when it is sourced; put them into `env` or `setup_commands` | `test_unusual_machines.py` |
-  | a wrapper as `ray_command` | needs a Python with Ray, beside it or at `python_path` | `test_on_node_versions.py` |
-  | `module load`, `ulimit`, `umask` or `cd` in `setup_commands`; TLS variables in `env` | apply to Ray; the managers' own calls use the same variables | `test_node_environment.py` |
-  | `$NAME` or `~` in `env` | a warning, unless `expand_env` is set | `test_config_unexpanded.py` |
-  | a Python in another directory than `ray` | its directory is added to Ray's `PATH`, so that jobs find `python` | `test_on_node_environment.py` |
-  | the node's `python3` is older than 3.9 | the environment's Python is used; without one, the error says what to set | `test_node_program.py` |
-  | a Python that lacks some system calls, such as conda's | works | `test_on_node_stop.py` |
-  | Ray without `[default]` on a head with a dashboard | refused by `start` and its dry run | `test_on_node_conditions.py` |
-  | **SSH** | | |
-  | RSA, ECDSA and Ed25519 keys in OpenSSH, PEM or PKCS8 format; certificates; the agent; passphrases; a key per node | as with `ssh` | `test_ssh_keys.py` |
-  | `~/.ssh/config`: addresses, users, keys, agents, certificates, known and revoked host keys, proxies, included files and conditions | read by `ssh -G`; the cluster's configuration takes precedence. `StrictHostKeyChecking no` accepts new keys, but no changed ones. `ConnectTimeout` can only lengthen the wait | `test_ssh_parity.py`, `test_ssh_config.py` |
-  | `ControlPath`, `PKCS11Provider`, `HostbasedAuthentication`, `KnownHostsCommand`, `VerifyHostKeyDNS`, `NoHostAuthenticationForLocalhost`, `BindInterface`; lists of algorithms; passwords and Kerberos | not followed; a failed login names the option, or the method that the node requires | `test_ssh_parity.py`, `test_ssh_limits.py` |
-  | 200 nodes behind one sshd, `MaxStartups 10:30:100`, `MaxSessions 1` | all are reached; commands queue, or use up to three more connections | `test_ssh_limits.py` |
-  | a login script that ends the shell or starts another one; a forced command; an expired password | the command fails and names the cause, whatever the exit status | `test_ssh_limits.py`, `test_unusual_machines.py` |
-  | sh, bash, zsh, tcsh or fish as login shell | works | `test_login_shells.py` |
-  | a login script that prints, is slow, or consumes standard input | works; the last delays the supervisor's watch by 10 s | `test_login_scripts.py` |
-  | an invalid host name | only that node fails | `test_ssh_handshake.py` |
-  | **Network** | | |
-  | `127.0.1.1 HOST` in `/etc/hosts`; `worker.bind_host` of `0.0.0.0` or `localhost` | nodes register with addresses that the others can reach | `test_on_node_places.py` |
-  | a firewall that admits only SSH; a taken or privileged port | the start fails, naming the port and the cause | `test_on_node_places.py`, `robot/field.robot` |
-  | IPv6 only | works | `test_ipv6.py` |
-  | **Machines** | | |
-  | several nodes on one machine; a home directory shared by all nodes | each node has its own directory, ports and logs; a `temp_dir` collision is refused; [older Ray](#ray-before-255) shares one session | `test_config_workers.py`, `test_on_node_start.py` |
-  | a new host name | the node keeps its [state files](state.md#files-on-a-node), unless it is a container or its network cards change too | `test_unusual_machines.py` |
-  | Linux before 5.3, without pidfd | polling delays detection by up to 0.5 s | `test_node_environment.py` |
-  | a temp cleaner empties `temp_dir` | the node is `incomplete` and is restarted; its [state files](state.md#files-on-a-node) survive | `test_node_environment.py`, `robot/failure.robot` |
-  | a nearly full disk; a small `/dev/shm`; logind would kill Ray or remove its shared memory at logout | `start` warns, and `status` of the first two; a dry run checks `/dev/shm` only against `object_store_memory` | `test_on_node_conditions.py` |
-  | an unwritable `log_dir` | `stop` succeeds; the logs stay in `temp_dir` until next time | `test_on_node_places.py` |
-  | `ray.init()` without an address, on the head | joins the cluster, given the authentication variables that `start` prints; `start` warns if it would join another one | `robot/defaults.robot` |
+  | set-up | behaviour |
+  |---|---|
+  | conda, mamba, micromamba, pixi | found by name in the usual places, or through `setup_commands` or the login shell; activation scripts run |
+  | venv, uv, poetry | selected by `python_path` or `ray_command`; `uv run ray` never syncs |
+  | `pip install --user`, `uv tool`, `pipx`, pyenv | `ray` is found in `~/.local/bin` or on the login shell's `PATH` |
+  | a Python that runs only after `module load` | put that into `setup_commands`; if the node's `python3` is older than 3.9, name a wrapper script as `python_path` |
+  | variables or an activation in `~/.bashrc` | Debian's file skips them outside a terminal; put them into `env` or `setup_commands` |
+  | sh, bash, zsh, tcsh or fish; login scripts that print, are slow, or read standard input | work |
+  | RSA, ECDSA and Ed25519 keys; certificates; the agent | as with `ssh` |
+  | `~/.ssh/config`, with jump hosts and proxies | read by `ssh -G`; the cluster's configuration takes precedence. `StrictHostKeyChecking no` accepts new keys, but no changed ones |
+  | `ControlPath`, `PKCS11Provider`, `HostbasedAuthentication`, `KnownHostsCommand`, `VerifyHostKeyDNS`, `NoHostAuthenticationForLocalhost`, `BindInterface`; lists of algorithms; passwords and Kerberos | not followed; a failed login names the option or method |
+  | `MaxStartups` and `MaxSessions` of sshd; IPv6 only; `127.0.1.1 HOST` in `/etc/hosts`; Linux before 5.3 | work |
+  | several nodes on one machine; a home directory shared by all nodes | each node has its own directory, ports and logs, except on [older Ray](#ray-before-255) |
+  | a new host name | the node keeps its [state files](state.md#files-on-a-node), unless it is a container or its network cards change too |
+  | a temp cleaner empties `temp_dir` | the node is `incomplete`, and is restarted |
 
   ### Interrupted commands
 
@@ -60,45 +37,6 @@ sage-cluster: |
   - Logs and spilled objects go there, so choose a `head.temp_dir` with space on all nodes.
   - Nodes on one machine need the same user, and start one at a time. They share one session and its logs, which Ray numbers
     (`raylet.1.out`). The last node to stop removes the session.
-
-  ### Security guarantees
-
-  Each guarantee is listed with the test that checks it, by file or function name below `tests/`.
-
-  | guarantee | test |
-  |---|---|
-  | With a token, other users and machines are refused on all of Ray's ports; before Ray 2.61 they can read [metrics](operations.md#rays-own-metrics) | `robot/team.robot` |
-  | Jobs need the token; status, repairs and the dashboard work with it | `integration/sage_cluster/test_supervisor.py` |
-  | The token is readable only by its owner, and appears in no command line | `test_authentication.py`, `test_agent.py` |
-  | Other users of a node see no setting, code or output in the default directories; a removed worker keeps no variable or token | `test_other_users.py`, `test_privacy.py` |
-  | A token that `ray.init()` left on a node has no effect | `test_dashboard_host.py` |
-  | A supervisor on the head has its own SSH key, without forwarding; `uninstall` revokes it, and your key is never copied | `robot/team.robot` |
-  | Host keys are checked as OpenSSH checks them. A new key that cannot be recorded is refused, as is a host certificate without principals | `test_ssh_known_hosts.py` |
-  | State files are written atomically, and readable only by their owner | `unit/sage_cluster/test_state.py` |
-  | A damaged state file is moved aside with a warning; `stop` and `status` still work | `test_the_cluster_can_be_stopped_and_queried_whatever_is_in_its_state_files` |
-  | A process is signalled only if its pid, start time, host and owner match the record | `test_only_the_recorded_process_is_signalled` |
-  | No code is loaded from the current directory | `test_nothing_of_the_current_directory_is_run` |
-  | The cluster can still be stopped after the managers are killed or frozen, the clock changes, or the disk fills | `simulation/test_controller.py` |
-  | Edits saved while an operation changes the configuration are kept | `test_config_writers.py` |
-  | An invalid answer fails only that node | `test_node_answers.py` |
-  | Every SSH call ends within its timeout, even if the server misbehaves | `test_ssh_hostile.py` |
-  | Text from a node, including logs, cannot send control sequences to your terminal | `test_ssh_text.py`, `test_node_answers.py` |
-  | A node's report of its Python and packages cannot pass options, URLs or files to pip on the controller | `test_deployment_platform.py` |
-  | A release that is copied from a node is never unpacked, built or run on the controller, and can name only packages of your index | `test_release_porting.py` |
-  | Only the SSH user's Ray processes belong to the cluster; another user's Ray is reported and left alone | `test_on_node_owners.py` |
-  | Another user cannot block or forge a node's lock | `test_on_node_lock.py` |
-  | A `temp_dir` that another user owns or linked is refused. Others cannot write to one that you chose after the start, until a job runs: Ray 2.60 then makes it writable again | `test_on_node_owners.py` |
-  | Sessions that another user puts in `temp_dir` do not block a start, and their logs are not shown | `test_on_node_owners.py` |
-  | Long-running helper programs exit when the controller is gone | `test_on_node_watch.py`, `test_on_node_probe.py` |
-  | Uploads omit secrets, private keys and links to other files. Other users of a node may be able to read a working directory that Ray has unpacked | `test_deployment_source.py`, `test_uploads.py` |
-  | Packages are fetched by the URL and hash of their lock or index, and one with a source of its own never comes from the default index | `test_own_sources.py` |
-  | A node verifies each file's digest, and no file can be written outside of its release | `test_deployment_node.py` |
-  | No packet from a node leaves the lab | `test_no_packet_has_a_way_out` |
-  | A node cannot read the host's private files | `test_nothing_private_of_this_machine_is_readable` |
-  | A sweep removes only what this lab and this user can own | `test_lab_ledger.py` |
-  | With seccomp, root on a node cannot reach the host's keyrings or similar shared kernel state | `test_a_node_s_root_reaches_nothing_that_the_kernel_keeps_for_all` |
-  | On a busy host, all container labs together get the CPU weight of one process, or their largest `cpu_shares`; there is no quota | `test_a_busy_machine_gives_all_labs_as_much_as_a_process_of_its_own` |
-  | The dashboard of a lab of existing machines is closed to the network | `test_the_dashboard_is_closed_to_the_network_and_reached_through_ssh` |
 
 sage-cluster config import: |
   #### Import formats
@@ -466,7 +404,7 @@ sage-cluster supervisor install: |
 sage-lab: |
   ### Environment variables
 
-  sudo drops these variables; [set them after `sudo`](install.md#with-sudo).
+  sudo drops these variables; [set them after `sudo`](install.md#with-sudo). `make` has [its own](running-tests.md#make-variables).
 
   | variable | default | meaning |
   |---|---|---|
@@ -515,21 +453,6 @@ sage-lab: |
   | `SAGE_CONSOLE` | `.vagrant/sage-lab/console` | the directory of the serial console logs |
   | `SAGE_PYTHON` | `.venv/bin/python` | the Python that has this project installed |
 
-  For `make`, as in `make lifecycle LAB_WORKERS=3`:
-
-  | variable | target | meaning |
-  |---|---|---|
-  | `LAB_WORKERS`, `LAB_OPTIONS` | those that run suites | the number of workers; or all arguments of `sage-lab up` |
-  | `SUITES` | `plan`, `parallel` | the suites |
-  | `SEED`, `OPERATIONS`, `ROUNDS`, `STEPS`, `SOAK` | `stress` | see [Stress](running-tests.md#stress) |
-  | `NEWEST` | any | `1` installs the newest allowed Python packages instead of those in `constraints.txt`; `test` and `nightly` also [try a newer Ray](contributing.md#admit-a-new-ray-release) |
-  | `TIER` | `test` | `ci` for the [longer tier](contributing.md#tiers) |
-  | `SHARD` | `nightly` | `all`, or [one part](contributing.md#the-nightly-run) |
-  | `DISTRIBUTIONS`, `COMMANDS`, `MIRROR` | `fresh` | the [bare systems](contributing.md#test-a-bare-system), what to run there, and their package mirror |
-  | `RUNS` | `reliability` | the number of runs |
-  | `MINUTES`, `MODULES` | `mutants` | the time budget, and the modules to mutate |
-  | `COMMIT` | `release` | the commit to record |
-
   The product sets the remaining variables for its own subprocesses. They are not public:
 
   | used by | variables |
@@ -557,97 +480,9 @@ sage-lab up: |
   | `cpu_shares` | `1024` | the lab's CPU weight against other labs; together they weigh as much as one host process; `container` only |
   | `ray` | `null` | [another Ray release](running-tests.md#other-ray-releases), such as `2.49.2`; `container` and `compose` only |
 
-  The slowdown is the CPU seconds that the head needs to import Ray. It is at least 1, and slow system calls can raise a lower result to 3. It
-  is multiplied by the number of nodes on a one-CPU host, and grows with more than two full machines per CPU.
-
-  #### Container nodes
-
-  Root needs `CAP_SYS_ADMIN` and `CAP_NET_ADMIN`. To manage a lab from another Python environment, name it with `SAGE_LAB`, and keep the
-  environment that built it until the lab is down. Nodes do not swap, except under cgroup v2 on a kernel without swap accounting. The first
-  lab compiles the environment's packages if the installer did not.
-
-  #### Docker Compose
-
-  The same nodes on a Docker engine, for inspecting a lab with Docker's tools. Run these as root:
-
-  ```
-  sage-lab up --provider compose --workers 2 --spare new-worker
-  SAGE_LAB_PROVIDER=compose robot robot/lifecycle.robot
-  make lifecycle-compose      # both, then down; starts a temporary engine if none is running
-  ```
-
-  It needs the container lab's packages, and a local Docker Engine with Compose 2. Docker Desktop is refused. `DOCKER_HOST` and
-  Docker contexts are honoured.
-
-  - The image `sage-lab/LAB` is built locally from the public parts of `/etc` and `provision/node/`; nothing is pulled.
-  - Both networks of `compose.yaml` are `internal`, in 198.18.0.0/15.
-  - A node can write only to a tmpfs of the topology's disk size, which survives a power cut.
-  - `docker compose --project-name LAB ps` and `docker exec -it LAB.head bash` work. The lab does not track what you change that way.
-  - `sage-lab down` removes only objects with this lab's label, on the engine that created them.
-
-  #### User Mode Linux machines
-
-  - **Kernel.** Debian forky's `user-mode-linux`, unpacked into the box directory. Kernels before 6.16 lack seccomp mode and are slower.
-  - **Disks.** Each machine has a copy-on-write layer over `sage-lab.raw`, and a second disk for `/tmp/ray`. To change Ray, take all labs
-    down, delete `sage-lab.raw`, and run `make uml-box` with `SAGE_RAY` set.
-  - **Isolation.** Each kernel runs unprivileged in an otherwise empty container. In seccomp mode, a guest process can read all of its own
-    guest's memory.
-  - **Faults.** The guest kernel has no IP filter, so partitions, loss and rate limits are applied at the host's end of the link. The
-    console log survives power cuts and shows a panic's last messages.
-  - **Limitations.** One CPU per machine, no snapshots, and no Ray other than the image's, so `robot/upgrade.robot` is skipped. A guest
-    never returns memory to the host. `up` waits 15 s per machine, and at least 3 minutes.
-
-  #### Vagrant's machines
-
-  The test guest for KVM boots through libvirt if you cannot open `/dev/kvm`. A KVM machine has two CPUs if the host does.
-
-  Each VM has a second disk for `/tmp/ray`, and a second SSH server on port 9922 for the lab, so disk and SSH faults do not lock the lab
-  out. Clocks are set after a freeze, a rollback or `vagrant snapshot restore`. A custom box needs libpam-systemd, without which `vagrant reload` can hang.
-
-  A lab belongs to one user and one `.vagrant` directory. Its libvirt networks record both, with its settings. A disk or network that another
-  machine uses is never removed.
-
-  | what happened | what `vagrant up` does |
-  |---|---|
-  | `up`, `destroy` or libvirtd was killed | creates half-made machines again, and completes a half-written base image |
-  | `.vagrant` was deleted | finds the machines and gives them a new key; those from before 0.5.0 need `vagrant destroy -f` |
-  | the machines were suspended for long | resumes them, as their DHCP leases never expire; a machine without a lease is powered off and booted |
-  | the checkout was moved, or copied | keeps the machines after a move; a copy gets a lab of its own |
-  | a machine was renamed in libvirt | leaves it and its disks alone, as `destroy` does, and stops; rename it back, or destroy the lab and choose another `SAGE_LAB` |
-  | `destroy` had to leave a disk | takes the name `NAME-2`, unless `SAGE_LAB` is set; a disk that stayed because somebody's drive was unplugged is removed once that can be checked |
-  | libvirt rotated a console log, at 2 MiB | goes on; the lab reads root's new file through libvirt |
-  | another command runs in this checkout | waits for it, at most an hour |
-  | the project has a newer box | keeps the machines' box, and says so |
-
-  The box's build needs 3.5 GiB free in `SAGE_BOX_DIRECTORY`. By `du`, it peaks at 2.1 GiB beside the previous box. A box takes 1 GiB each
-  there, in `VAGRANT_HOME` and in libvirt's pool. Its name, `sage-lab-DIGEST`, changes only with its build recipe, provisioning steps and Python packages.
-
-  Each `up` removes abandoned builds. It also removes the other boxes that your `up` has used, and their base images, if no machine or
-  volume uses them and no `up` has selected them for a day. Other users' images stay.
-
-  Under emulation:
-
-  - Each machine has one CPU, because a second emulated CPU slows it down.
-  - `SAGE_RAY=ray==2.49.2 vagrant up` installs a release that starts faster.
-  - A plain `ray start` can miss the raylet's 15 s for its agents, so `Start Ray Manually` then has the gap `may-skip:slow-lab`.
-  - If only root can open `/dev/kvm`, libvirt probes QEMU again at every step, which is slow. `vagrant up` prints the fix.
-
   #### Inventory keys
 
-  `sage-lab up` checks that every machine has:
-
-  - an SSH server that accepts `user` with `key`, and whose host key is already in `known_hosts`;
-  - the same versions of Python and Ray;
-  - root access as `become` specifies. With `become: none` you can manage a cluster there, but suites refuse the lab, because they
-    inspect the nodes as root after each test.
-
-  The suites also need the following, which `up` does not check:
-
-  - the user `sage`, and the node names `head`, `worker-1`, `worker-2` and so on. The names must resolve on the controller and on every
-    machine; leave `host` out. Without a spare called `new-worker`, our tests that need it are skipped;
-  - `--variable WORKER_COUNT:3` or the like, unless there are two workers;
-  - coreutils and procps; for the conda test, a conda environment `sage` with Ray on the workers;
-  - for partitions and link faults: nftables, iproute2, a cluster link named `cluster0`, and a `control_address` on another link.
+  labs.md says [what the machines need](labs.md#existing-machines). Relative paths on the controller start at the inventory's directory.
 
   | inventory key | scope | default | meaning |
   |---|---|---|---|
@@ -665,19 +500,6 @@ sage-lab up: |
   | `role` | one machine | `worker` | `head` (exactly one), `worker` or `spare` |
   | `host` | one machine | its name | its name or address in the cluster |
   | `control_address` | one machine | none | a second address, used only by the lab |
-
-  Relative paths on the controller start at the inventory's directory. `sage-lab down` heals all active faults. It reports and skips an
-  unreachable machine, whose own timer ends the fault when its lease expires.
-
-  Ray's dashboard listens only on the head's loopback address. Suites and the live page reach it through SSH, so the head's SSH server must
-  allow local forwarding (`AllowTcpForwarding`); `up` warns if it does not. Otherwise reports lack Ray's own detection times, and
-  checks of the dashboard's live nodes fail.
-
-  The suites choose unusual ports for the GCS and Ray Client. While `Serve Application` runs, Serve's proxies listen on all addresses, whatever
-  the Serve config says.
-
-sage-lab down: |
-  A signal such as Ctrl-C takes effect only after a healing, or the removal of a lab, has ended.
 
 sage-lab exec: |
   To use a configuration of your own on a lab, set `head.host: head` and `workers_ssh_hosts: worker-1,worker-2`. Copy `ssh.user`, `ssh.key_path`,
@@ -848,7 +670,6 @@ sage-test try: |
   `-- python script.py` makes a script with a Serve deployment a job, unless you pass `--ask`.
 
   - **Files.** The project is uploaded if the script imports or names another of its files. `--working-dir` overrides that.
-    Beyond 100 MiB, name models and data with [`--mount`](keywords.md#large-files).
   - **The request.** Without `--ask`, it is `GET /`, or a Serve config's first route if none is at `/`.
   - **Packages.** They come from `uv.lock`, `poetry.lock`, `pylock.toml`, `pyproject.toml` or `requirements.txt`,
     [as their tool would install them](deploy.md#dependencies). `-r` overrides that,

@@ -261,12 +261,13 @@ def variables_read() -> set[str]:
 
 
 def variables_listed() -> set[str]:
-    return {span for span in spans(section("commands.md", "Environment variables")) if re.fullmatch(r"[A-Z_]+", span)}
+    text = section("commands.md", "Environment variables") + section("running-tests.md", "Make variables")
+    return {span for span in spans(text) if re.fullmatch(r"[A-Z_]+", span)}
 
 
 def test_every_environment_variable_is_listed():
     missing = variables_read() - variables_listed()
-    assert not missing, f"add {sorted(missing)} to docs/details/commands.yaml"
+    assert not missing, f"add {sorted(missing)} to docs/details/commands.yaml, or those of make to docs/running-tests.md"
 
 
 def test_every_listed_environment_variable_exists():
