@@ -30,18 +30,14 @@ sage-cluster: |
 
   ### Ray before 2.55
 
-  A worker of these releases ignores its own `temp_dir` and uses the head's path, on its own machine. The worker's `temp_dir` then holds a
-  link to its session, and all commands work as on later releases.
-
-  - The worker's user must own the head's path on the worker, or be able to create it.
-  - Logs and spilled objects go there, so choose a `head.temp_dir` with space on all nodes.
-  - Nodes on one machine need the same user, and start one at a time. They share one session and its logs, which Ray numbers
-    (`raylet.1.out`). The last node to stop removes the session.
+  A worker of these releases ignores its own `temp_dir`, and uses the head's path on its own machine. Choose a `head.temp_dir` that the
+  workers' users can create, with space on all nodes. Nodes on one machine need the same user, and share one session and its logs.
 
 sage-cluster config import: |
   #### Import formats
 
-  Each omission is listed with its reason, on the terminal and in the file's comments. Likely secrets are masked there.
+  The import lists each omission with its reason, on the terminal and in the file's comments. Omitted keys get this project's defaults,
+  [not SAGE's](sage.md#migrate-from-sage).
 
   | format | hosts |
   |---|---|
@@ -51,63 +47,17 @@ sage-cluster config import: |
   | Ansible inventory: INI, YAML or `ansible-inventory --list` | all SSH hosts; `--pool` selects a group |
   | one `[USER@]HOST[:PORT]` on each line | read as an inventory without groups; a host with another user or port is a further node |
 
-  An import is limited to 10,000 hosts, 1 MiB before and after conversion, and 32,768 characters of start commands for each role.
+  The start commands of `ray up` are parsed, and never run. Options and variables of `ray start` become keys, and commands that prepare the
+  environment become `conda_env` or `setup_commands`. All others are omitted, and so are wrappers: for `uv run`, set `ray_command` yourself.
 
-  #### Start commands
-
-  `head_start_ray_commands` and `worker_start_ray_commands` are parsed as bash, and never run.
-
-  | source | result |
-  |---|---|
-  | options of `ray start`, also behind a wrapper or in `bash -c` | keys such as `num_gpus`, or `ray_args` |
-  | `A=1 ray start`, `env A=1 ray start` | `env`, or an `export` in `setup_commands` if the value needs a shell |
-  | `conda activate ml`, `conda run -n ml` | `conda_env` |
-  | `export`, `module load`, `cd`, `ulimit`, `umask`, `source` of an activation or profile script, `eval` of a known shell hook | `setup_commands` |
-  | the wrappers `uv run`, `sudo`, `nohup` and `timeout`; redirections | omitted; for `uv run`, set `ray_command` yourself |
-  | unknown options, values such as `$(nproc)`, `ray stop`, commands after `ray start`, all other commands | omitted |
-
-  #### Ansible inventories
-
-  Groups, children, ranges, variables, `group_vars/` and `host_vars/` are resolved in Ansible's order. `ansible_host`, `ansible_port`,
-  `ansible_user` and `ansible_ssh_private_key_file` are imported. Vaults, inventory plugins and templates other than `{{ name }}` are not
-  evaluated. `remote_user`, `remote_port` and `private_key_file` of `ansible.cfg` are defaults; that file is searched for as Ansible does, and
-  also in the inventory's directory and two levels above.
-
-  The head is the first host of a group with `head` or `master` in its name; else a host so named; else the first of a control-plane
-  group such as `kube_control_plane`; else the first host outside of groups with `worker` in their names; else the first host.
-
-  #### SAGE's later format
-
-  Omitted keys get this project's defaults, [not SAGE's](sage.md#migrate-from-sage).
-
-  - `auth.ssh_user`, `ssh_private_key` and `connect_timeout` become `ssh.user`, `key_path` and `connect_timeout`.
-  - `ray.worker_*` keys move to `worker`, and the other ports, hosts and directories of `ray` to `head`.
-  - `ray.num_cpus`, `num_gpus` and `object_store_memory` apply to both.
-  - `remote` stays; its `conda_env`, `python_path` and `ray_command` also apply to `head`.
+  Ansible's groups and variables are resolved in Ansible's order, with the defaults of `ansible.cfg`. Vaults, inventory plugins and templates
+  other than `{{ name }}` are not evaluated. The head is guessed from names such as `head` or `master`, or else is the first host, so check it.
 
 sage-cluster start: |
   #### Checks before a start
 
-  `start` and its dry run check each node, and name remedies.
-
-  | subject | refused | warning |
-  |---|---|---|
-  | addresses | a `bind_host` that does not lead to its node; a head that a worker cannot reach | `head.host` resolves to another machine on the head, which then uses its own address |
-  | ports | a taken or privileged port | no more worker ports than CPUs |
-  | GPUs | more than `CUDA_VISIBLE_DEVICES` lists | more than the node has devices |
-  | CPUs and memory | an object store that does not fit | Ray offers more than a cgroup allows, or rounds a CPU quota down to 0 |
-  | `temp_dir` | unwritable, full, or out of inodes | nearly full, or mounted `noexec` |
-  | versions | another Ray or Python than the head's | |
-  | the machine | another cluster in the same `temp_dir` | another Ray of the same user; a clock more than 10 s from the controller's |
-
-  The dry run also lets the node's Ray validate `ray_args`, unless `ray` is a wrapper script. From Ray 2.51 on,
+  `start` and its dry run check each node's addresses, ports, GPUs, memory, `temp_dir`, versions and clock, and name remedies. From Ray 2.51 on,
   `RAY_DEFAULT_PYTHON_VERSION_MATCH_LEVEL: minor` in a worker's `env` allows another patch level of Python.
-
-  `status` warns of clock skew and of OOM kills since Ray started.
-
-  Two `ray_args` save a process each: `--no-monitor`, at the cost of `ray status`, and `--include-log-monitor=false`, at the cost of workers'
-  logs in drivers. A raylet retries its object store after 0.1 s instead of 1 s; `RAY_raylet_client_connect_timeout_milliseconds` in `env`
-  overrides that.
 
 sage-cluster stop: |
   `stop` stops the nodes that it reaches and fails for the rest. A head that missed the stop is not restarted; if it still runs, an installed
@@ -128,62 +78,28 @@ sage-cluster restart: |
   | `worker restart` | that worker is not stopped | does not block the others |
   | `restart --rolling` | nothing is stopped | is started first |
 
-  A rolling restart takes at most one worker away at a time. If worker-2 is down already, it therefore starts worker-2 before it stops
-  worker-1, and ends if worker-2 cannot start. With `--no-check`, it leaves worker-2 out.
-
   #### Serve applications in a roll
 
   A declared application runs one release, which `status` shows, even while the nodes run several. A restart of all workers moves it to the
-  deployed release, and it keeps that one after a repair of the head. A restart of only some workers leaves it where it is.
+  deployed release; a restart of only some does not. A deployment in its own image is not moved.
 
-  An application that was down before is named, and not waited for. So is a deployment that has scaled to zero, where a broken release shows
-  only at the next request. An application that was short of replicas keeps those that it had. After an interruption, the repeated command
-  waits for the replicas of the first attempt, unless you add `--no-check`.
-
-  Every deployment of a declared application has that release first on its `PYTHONPATH`, also one with its own `runtime_env`; only one in
-  its own image has not. Serve's dashboard then shows `sage_pinned_application:build` as the import path. A move ends a deployment's only
-  replica before its successor runs, so the roll names it, and asks at a terminal.
-
-  Unless `work.mix_releases` is true, a roll or `worker restart` refuses to change the release under these applications:
-
-  | application | how a request would meet both releases |
-  |---|---|
-  | declared, running several deployments | Serve replaces the deployments side by side |
-  | declared, beside another application | either may call the other through a handle |
-  | undeclared | it keeps the classes that it was deployed with, while restarted replicas import modules from their node's release |
-
-  For the same reason, declared work does not start on nodes with different releases until every live node has the one that it needs.
-
-  During a drain, Serve ends each replica after its requests. Before Ray 2.60 Serve does not notice a drain, so the managers tell its
-  controller. Requests that outlast `cluster.drain_timeout` fail, and the result names their deployments.
+  - A roll does not wait for an application that was down before, or a deployment that has scaled to zero. A broken release shows there only
+    at the next request.
+  - A deployment's only replica ends before its successor runs. The roll names it, and asks at a terminal.
+  - Requests that outlast `cluster.drain_timeout` fail, and the result names their deployments.
 
   #### An upgrade of Python, Ray or the image
 
   A rollback restores the previous environment with its code, but undoes no other edit of the file. A declared job counts as started once it has
   succeeded, or has run for 20 s after its `ray.init()`, or for a minute in all. A later failure does not undo the upgrade.
 
-  With `--no-check`, only the head can refuse or undo an upgrade; a later `start` updates the workers that missed it. After a full disk, a
-  lost connection or Ctrl-C, repeat the command. `deploy.timeout` limits the transfer and the installation on each node.
+  With `--no-check`, only the head can refuse or undo an upgrade. Until the restart, repairs, new workers and rolls keep the running
+  environment. Afterwards, repeat `supervisor install --on head`, as the service runs on the old Python. The supervisor cannot watch a
+  reinstalled machine without any Python; run `start` then.
 
-  Adding or removing the two versions, or the image, moves a cluster from or to the nodes' own Ray in the same way.
-
-  Until that restart, or a `start` of the stopped cluster, everything else keeps the running environment: repairs, new workers, `head restart`
-  and rolling restarts. The supervisor cannot watch a reinstalled machine without any Python; run `start` then. Each node keeps the current environment,
-  the previous one, and any that a process uses. Repeat `supervisor install --on head` after an upgrade, as the service runs on the old Python.
-
-  #### Code follows the cluster
-
-  New and repaired nodes get the [running release](deploy.md#releases-and-rollback). For a new environment, the first matching row applies:
-
-  | the deployed release | the new environment gets |
-  |---|---|
-  | came from this controller, and `deploy.project` has been changed since | a build of that project |
-  | is the result of a rollback | [its own files and versions](#how-a-node-gets-a-release) |
-  | came from this controller and its source still exists, or has only requirements | a build of the source and `deploy.requirements` as they are now, so that code and Ray can change together. A warning says if the project has changed |
-  | any other | its own files and versions |
-
-  If the release cannot be carried over, the restart refuses before it stops anything; `--no-check` goes on without it. Releases of single
-  nodes are not carried over.
+  The deployed code follows the upgrade. If it came from this controller and its source still exists, it is built again from that source as it
+  is now, with a warning if that has changed. Otherwise, and after a rollback, [its files are copied](#how-a-node-gets-a-release). If neither
+  works, the restart refuses. Releases of single nodes are not carried over.
 
 sage-cluster reconcile: |
   #### The recorded definition
@@ -198,29 +114,16 @@ sage-cluster reconcile: |
   | each declared job, Serve application and Serve option | Ray has accepted the work |
   | `ssh`, keys, timeouts, `deploy` and the rest of `recovery` | never: these are your own |
 
-  A supervisor logs in to a colleague's worker with its own key and known hosts. If it cannot, `status` shows that worker as lost, with the
-  reason.
-
-  After `--from-file`, settings need a restart.
-  To undo one change of a worker, use `scale`. For a setting or job, run `config set` (even to your file's value) or `config unset`,
+  To undo a colleague's change of a worker, use `scale`. For a setting or job, run `config set` (even to your file's value) or `config unset`,
   then `restart` or `reconcile`.
 
   #### A new copy of the file
 
   A copy that has never been used with the cluster has no earlier state to compare with. Its value counts as an edit if the cluster has never
-  had that value and the file was saved after the recorded one. Suppose that a colleague has changed `worker.num_cpus` from 4 to 8:
+  had that value, and the file was saved after the recorded one. `reconcile` removes what the copy lacks, unless it was added after the cluster's
+  first start. A new file that was saved after the cluster was stopped replaces the whole definition.
 
-  | your new copy says | the cluster uses | because |
-  |---|---|---|
-  | 4 | 8 | the cluster has had 4, so your file predates the change |
-  | 16, saved after the colleague's change | 16 | it is your edit |
-  | 16, saved before it | 8 | the later change wins |
-
-  `reconcile` also removes what such a copy lacks, if the cluster has had it since its first start. If your copy names neither worker-2, one
-  of the first workers, nor worker-3, which a colleague added later, `reconcile` removes worker-2 and keeps worker-3.
-
-  To avoid these guesses, edit a new copy with `config set`, or run `status` before you edit it. A pipeline that checks the file out afresh
-  should use `reconcile --from-file`. A new file that was saved after the cluster was stopped replaces the whole definition.
+  To avoid these guesses, edit a new copy with `config set`, or run `status` before you edit it.
 
   #### Reinstalled machines
 
@@ -230,22 +133,10 @@ sage-cluster reconcile: |
   `cluster.auth_token_path` names, and old host keys (`ssh-keygen -R HOST`).
 
 sage-cluster deploy: |
-  A directory that is no installable package goes onto Ray's `PYTHONPATH` as it is, without a test import. That includes one with uv's
-  `package = false` or Poetry's `package-mode = false`, and a Poetry project without a module of its name.
+  A directory that is no installable package goes onto Ray's `PYTHONPATH` as it is, without a test import.
 
   The next `deploy` repairs files that were edited or deleted, which it finds by inode, size and modification time. If you suspect the disk,
   delete `~/.sage/deploy/current/signatures.json` first, and every file is hashed again.
-
-  To try `deploy` in a lab:
-
-  ```
-  sage-lab up
-  pip download --dest wheels 'flit_core<4'    # the build backend; a lab reaches no package index
-  sage-lab exec -- sage-cluster config set deploy.wheels "$PWD/wheels"
-  sage-lab exec -- sage-cluster deploy --project resources/projects/greeting
-  sage-lab ssh worker-1 .sage/deploy/current/bin/greet
-  sage-lab down
-  ```
 
   #### Where dependencies come from
 
@@ -254,35 +145,26 @@ sage-cluster deploy: |
   | the project has | its dependencies are |
   |---|---|
   | `uv.lock`, also at the root of its workspace | those of `uv sync --no-dev`. An outdated lock is refused, unless `UV_FROZEN=1` |
-  | `poetry.lock` | the locked versions and sources of the group `main`. A lock that lacks a dependency is refused |
+  | `poetry.lock` | the locked versions and sources of the group `main` |
   | `pylock.toml` | its packages |
-  | a uv workspace, or settings in `[tool.uv]` or `uv.toml` | resolved by uv with those settings; `required-version` must admit the uv that is installed with `sage-cluster` |
+  | a uv workspace, or settings in `[tool.uv]` or `uv.toml` | resolved by uv with those settings |
   | dependencies or sources in `[tool.poetry]` | resolved by uv with Poetry's constraints and sources. Only a lock guarantees Poetry's own choice |
   | a package that pip can build | those of its wheel, with pip's settings |
   | `requirements.txt`, or else `pyproject.toml` | those that it lists, with pip's settings. Paths are relative to the file, or to the directory above it |
 
-  - **What the node has stays.** A requirement that an installed package satisfies is not sent. A lock or requirement that needs another
-    version is refused, unless the package is [replaceable](#replace-a-nodes-packages) or the environment is [managed](deploy.md#install-python-and-ray).
   - **A package with a source of its own is always sent** from that source: a workspace member, a path, git, a URL or its own index.
     Local directories are filtered like any [upload](deploy.md#uploads).
   - **Extras** are chosen with `.[NAME]` in a requirements file beside `pyproject.toml`. There, `.` stands for the project's dependencies alone.
   - **Sources are built on the controller.** An extension needs the nodes' Python release there (`uv python install 3.12`), the nodes'
     processor, and no newer C library than theirs. Otherwise build its wheel elsewhere, and name that in the requirements.
   - **Passwords** come from an index's URL, `${NAME}` in a requirements file, `.netrc`, `UV_INDEX_NAME_PASSWORD` or
-    `POETRY_HTTP_BASIC_NAME_PASSWORD`, each with its `_USERNAME`. Those stored by `uv auth` or `poetry config` are not used. pip's index
-    stands in for PyPI where a project names no default index.
-  - **A git URL's password** goes to git through its environment, which needs git 2.31. One in a dependency's own metadata
-    is refused, because uv would keep it on git's command line; move it to `.netrc`.
+    `POETRY_HTTP_BASIC_NAME_PASSWORD`, each with its `_USERNAME`. Those stored by `uv auth` or `poetry config` are not used.
+  - **A git URL's password** needs git 2.31, and reaches no command line.
   - **`deploy.wheels` replaces every index**, so it must hold the locked versions. Git and URL dependencies still come from their sources.
-    pip's `no-index` does less: a package that the project pins to an index still comes from that index.
   - **The result is cached** until a file of dependencies changes. To get newer versions without a lock, delete `needed/` in `deploy.cache`.
 
-  PDM's and Rye's indexes are refused: export a `pylock.toml`. So is `--prefer-binary` where the newest version has no wheel.
-
-  A release includes the commands and `.pth` files of all its packages. If a job's `runtime_env` installs a package too (with `pip`, `uv`, or a
-  `conda` environment that Ray creates), the job imports that copy.
-
-  Keep `sitecustomize.py` out of a job's working directory. It would hide the release's own, which loads the `.pth` files and sets that order.
+  If a job's `runtime_env` installs a package of the release too, the job imports that copy. Keep `sitecustomize.py` out of a job's working
+  directory: it would hide the release's own, which loads the `.pth` files and sets that order.
 
   #### Replace a node's packages
 
@@ -295,8 +177,7 @@ sage-cluster deploy: |
   | a requirements or lock file | the same, for the packages in that file |
   | a package's name | the node's copy is ignored, even if it is a special build |
 
-  Ray imports from the release too. When a pattern or file replaces a package, Ray's other dependencies get versions that fit it, and a version
-  that `ray[default]` excludes is refused. If the index or `deploy.wheels` lacks the node's Ray, `deploy` reports that it could not check this.
+  Ray imports from the release too, so a version that `ray[default]` excludes is refused.
 
   #### Which release a node starts with
 
@@ -305,32 +186,21 @@ sage-cluster deploy: |
   | `restart`, `head restart`, or any `start` or `reconcile` of a stopped head | the deployed one, on all nodes |
   | `worker restart`, `restart --rolling` | the deployed one, on those workers. Once all workers run it, new ones get it too |
   | a repair, `scale add`, `head move`, `worker start`, or `start` and `reconcile` while the head runs | the running one |
-  | an [upgrade](#code-follows-the-cluster) of Python, Ray or the image | the deployed project, fitted to the new environment |
 
   While nothing is deployed, `scale add` builds `deploy.project` for the new worker, and `start` builds it for all nodes of a managed
   environment or an image.
 
-  `deploy NODE` gives one node a release of its own, which it runs from an operator's next start of it, until the next `deploy` to all nodes.
+  `deploy NODE` gives one node its own release. The node switches to it when you next start that node, and keeps it until a `deploy` to all nodes.
   A release that the head and most nodes have becomes the cluster's.
 
   The JSON of `status` has `running_release`, `deployed_release` and `restart_pending`, and each node's `release` and `deployed_release`.
 
-  #### Rollback
-
-  `deploy --rollback` takes every node to the cluster's previous release, also a node that never had it. With node names, or while a node has
-  a release of its own, each node goes back one of its own releases instead. That is refused if it would bring back a release that
-  was rolled back.
+  With node names, or while a node has its own release, `deploy --rollback` takes each node back to its own previous release.
 
   #### How a node gets a release
 
-  The controller copies the missing files from a node that has them, through `deploy.cache`. It needs no source, and builds nothing. A node
-  that cannot get or import its release is not started, and the error says why. `--dry-run` lists the copies.
-
-  | the node | gets |
-  |---|---|
-  | has the platform and packages of a node with the release | the same files |
-  | has another processor or Python | the index's wheels of the same versions for compiled packages. One that the index lacks, such as your own extension, needs a `deploy` |
-  | lacks a required package that the other node has installed | that version from the index. An installed version that meets the requirement stays, and its extras are not checked |
+  The controller copies the missing files from a node that has them, and builds nothing. A node with another processor or Python gets the
+  index's wheels of the same versions; your own extension needs a `deploy`. A node that cannot get or import its release is not started.
 
   A supervisor [on the head](operations.md#keep-the-supervisor-running) can copy releases, but may be unable to fetch packages or Python. Run `sage-cluster start` then.
 
@@ -340,13 +210,6 @@ sage-cluster deploy: |
 sage-cluster submit: |
   The options `--address`, `--headers` and `--verify` of `ray job submit` are not accepted. A lost connection is tried again for two minutes.
   For a declared job, `job status --wait` gives the outcome of its latest run. Ray stops a pending job only once it has got its resources.
-
-sage-cluster job delete: |
-  The latest run of a [declared job](operations.md#declare-work) that has not succeeded is kept, because retries need it. One that has succeeded does
-  not run again.
-
-sage-cluster job logs: |
-  If Ray no longer has a job, `job logs` prints the last megabyte of its output from the nodes' logs, and names the file.
 
 sage-cluster status: |
   #### Causes
@@ -366,14 +229,14 @@ sage-cluster status: |
   | `address changed` | it lacks the address that Ray uses; the repair starts Ray at the new one |
   | `unknown` | nothing explains it, as after SIGKILL, a hang or a network outage |
 
-  A silent node's `incident` alert says `unknown`, and the later alerts have what it shows once it is back. In an [image](deploy.md#run-ray-in-an-image), a
-  reboot usually stays `unknown`. So does an OOM kill that no supervisor saw.
+  A silent node's cause is `unknown` until it is back. A reboot in an [image](deploy.md#run-ray-in-an-image) usually stays so, as does an OOM
+  kill that no supervisor saw.
 
   #### Damaged nodes
 
   Some of Ray's servers can fail while the raylet runs on. `status` then shows the node as `damaged`. Its exit status stays 0, and the JSON has
   the state `running` with `damaged_parts`. The supervisor raises the alert `damaged`, and restarts only that part, at most
-  `recovery.attempts` times in a row. Running work goes on. For the dashboard and the jobs API, `restored` follows their first answer.
+  `recovery.attempts` times in a row. Running work goes on.
 
   | part | failure | effect of the restart |
   |---|---|---|
@@ -390,10 +253,6 @@ sage-cluster status: |
   A node is *flapping* from its third relapse in a row, each within `recovery.stable_after` of a recovery without a repair. It then has one
   open incident and one alert, until it has run for that long or needs a repair.
 
-sage-cluster logs: |
-  `logs --previous` shows the last run of Ray that has ended. After a failed repair that is the failed start; earlier runs are in the node's
-  `log_dir`.
-
 sage-cluster ssh: |
   On a stopped node, the command lacks the variables of `env`.
 
@@ -408,7 +267,7 @@ sage-lab: |
 
   | variable | default | meaning |
   |---|---|---|
-  | `ANSIBLE_CONFIG` | [searched for](#ansible-inventories) | the `ansible.cfg` that `sage-cluster config import` reads |
+  | `ANSIBLE_CONFIG` | searched for, as by Ansible | the `ansible.cfg` that `sage-cluster config import` reads |
   | `SAGE_CONFIG` | `~/.sage/config.yaml` | the configuration file of `sage-cluster` |
   | `SHELL` | `/bin/sh` | the shell that runs a proxy command of `~/.ssh/config` |
   | `SAGE_FETCH_PREFIX` | set by `sage-lab exec --with-index` and the suites | a command that `sage-cluster` puts before pip, uv and the conda solver |
@@ -506,8 +365,6 @@ sage-lab exec: |
   `ssh.known_hosts`, `head.ray_command` and `remote.ray_command` from the file at `sage-lab exec printenv SAGE_CONFIG`.
   Run `sage-lab exec -- sage-cluster --config FILE start`.
 
-  With `--with-index`, the controller's packaging tools run outside of the lab's network, which reaches no package index. The nodes stay cut off.
-
 sage-lab faults: |
   #### Hooks of a fault plugin
 
@@ -517,19 +374,8 @@ sage-lab faults: |
   - A plugin that cannot be loaded is named in a warning. If its fault is active, other faults still heal, and `sage-lab down` names that one.
 
 sage-test init: |
-  `sage-test init [DIRECTORY]` writes these files. It overwrites none, but adds `/results/` to an existing `.gitignore`.
-
-  | file | purpose |
-  |---|---|
-  | `robot/application.robot` | if the directory has a Ray application: the suite of [`sage-test try`](try.md) for it. Add its right answer with `expect=` |
-  | `robot/lifecycle.robot` | a copy of the standard lifecycle suite |
-  | `robot/faults.robot` | a table of faults to [extend](writing-tests.md) |
-  | `resources/topologies/default.yaml` | the machines of `vagrant up`; the sizes and spares of labs that tests create |
-  | `Vagrantfile` | loads the installed one, for [virtual machines](labs.md#virtual-machines) |
-  | `robocop.toml` | the [style rules](writing-tests.md#find-mistakes) for `robocop check robot` |
-  | `.github/workflows/cluster.yml` | runs the application's suite, or else all, on containers, and shows the verdict on the job's page; set the repository variable `SAGE_CLUSTER_LAB` to pip's source, or a secret of that name if it has a token. It skips forks' pull requests; read its first lines before you move it to your own runner |
-  | `robot.toml`, `.vscode/extensions.json` | settings for RobotCode |
-  | `.gitignore` | ignores results and Vagrant's state |
+  The suites are `robot/lifecycle.robot`, a table to [extend](writing-tests.md) in `robot/faults.robot`, and `robot/application.robot` if the
+  directory has a Ray application. Add that one's right answer with `expect=`. [ci.md](ci.md) explains the workflow.
 
   Of several applications, a manifest comes first, then a Serve config, a service's script and a job's script. `--application` names another.
 
@@ -550,46 +396,29 @@ sage-test init: |
   | project to deploy | `resources/projects/` | `Use A Directory As The Project    ${EXECDIR}/service` |
 
 sage-test check: |
-  | mistake | result |
-  |---|---|
-  | a misspelt keyword, argument, fault, node, promise, request, dependency, event, setting or `sage-cluster` command | error |
-  | an invalid value, a missing file, or a row with no job or service before it | error |
-  | `head lost` on a worker, or `lost for good` on the head | error |
-  | one space between a request and its check: `ask=GET /price expect=42` | error, also in a real run |
-  | one space before a named argument elsewhere: `python job.py timeout=30` | warning; a real run also lists it as not checked. Write `timeout\=30` if it is text |
-  | an unknown variable, or an unset `{{env.NAME}}` | warning |
-  | a fault of the GCS or dashboard on a worker, with no `head move` before it | warning |
-  | a wrong value in the Variables table or a variable file | warning, because a run may replace it |
-  | an operation whose result no step reads | warning; if it fails in a run, so does the test |
-  | a step inside `[Documentation]` or `[Tags]`; a variable without its `$`; a condition in two cells; a value that begins with `#` | warning; in a real run the test is inconclusive |
-  | a step without indentation, which becomes a test's name; `The Cluster Is Running` after `Then`, where it starts the nodes itself | warning; in a real run the test is inconclusive |
-  | a test without a check | warning; a real run also lists it as not checked |
+  A step that is probably a slip gets a warning. In a real run, these slips make the test inconclusive, because they lose a check:
+
+  - a step inside `[Documentation]` or `[Tags]`, or without indentation;
+  - a variable without its `$`, a condition in two cells, or a value that begins with `#`;
+  - `The Cluster Is Running` after `Then`, where it starts the nodes itself.
+
+  A test without a check, and one space before a named argument (`python job.py timeout=30`), are only listed as not checked. Write
+  `timeout\=30` if it is text.
 
   Values are followed into your own keywords, `VAR` and plain `FOR` loops, but not past a condition. A value that a step returns is checked only
-  in the run. `check` and `plan` take `--variable`, `--variablefile`, `--argumentfile` and `ROBOT_OPTIONS`, as `run` does.
-
-  A real run first warns of mistakes in the unconditional steps of the suite that makes the lab. It skips files, steps with variables and
-  child suites, so use `sage-test check` before a long run.
+  in the run. A real run warns of only some mistakes beforehand, so use `check` before a long one.
 
 sage-test run: |
   #### Which lab a run uses
 
-  A run uses a lab from `sage-lab up` or `vagrant up`, and leaves it up. Otherwise it creates one, or reuses a leftover one, and
-  removes it at the end.
-
-  - A test that needs a missing node is inconclusive unless it declares the gap; the message has the command that adds the node.
-    Surplus workers stay outside of the cluster.
-  - A lab with a stopped node or an active fault is an error, as is one that contradicts `SAGE_LAB_PROVIDER` or `SAGE_LAB_RAY`.
-  - `SAGE_ACCELERATION` demands Vagrant's machines with that acceleration. The run creates them only if `SAGE_LAB_PROVIDER` is `vagrant` or
-    `vm`. Any other lab is an error.
-  - Beside the machines of `vagrant up`, a run creates a lab of another name only if `SAGE_LAB_PROVIDER` is set. This includes parallel runs.
-  - A run is refused if another run built the lab and still uses it. Give each its own `SAGE_LAB`.
-  - If a lab does not come up, its logs are kept in `results/failed-up/`.
+  A run uses a lab that is up, unless it has a stopped node or an active fault, belongs to another run, or contradicts `SAGE_LAB_PROVIDER`,
+  `SAGE_LAB_RAY` or `SAGE_ACCELERATION`. Surplus workers stay outside of the cluster. If a new lab does not come up, its logs are kept in
+  `results/failed-up/`.
 
   #### Cancelled runs
 
-  After one Ctrl-C, a run ends its test, cleans up and writes its results. A run that is killed leaves its settings in a lab that stays up,
-  as does `KEEP_LAB=on-fail`. The next run on that lab warns, heals the faults, stops the cluster and restores the lab's own configuration.
+  A killed run leaves its settings in a lab that stays up, as
+  does `KEEP_LAB=on-fail`. The next run on that lab warns, heals the faults, stops the cluster and restores the lab's own configuration.
   It does not undo a test's other changes on the nodes, such as files and their permissions.
 
   If a run is killed, or Robot crashes or fills the disk, `sage-test verdict results/output.xml` reads the finished tests from
@@ -598,17 +427,6 @@ sage-test run: |
   broke off, and for a shard that is missing from a merge.
 
   If `sage-test run` cannot begin, for example because no test matches, the last run's files are in `results/.earlier`.
-
-  #### Progress and parallel runs
-
-  `sage-test run` prints a line per test. On a terminal it also shows the current test, the node states and the remaining time. It estimates
-  that from the last passed run, else from shipped measurements, else from the tags. For the same display with plain Robot Framework, use
-  `robot --console sage_test.running.progress.Progress robot/lifecycle.robot`.
-
-  Reruns of a parallel run are sequential. Plain `pabot`, also with `--testlevelsplit`, likewise gives each process a lab, and writes one
-  `run.html`.
-
-  Each process takes the first lab `NAME-0`, `NAME-1`, ... that no other process is using.
 
   #### Secrets in the results
 
@@ -621,48 +439,12 @@ sage-test run: |
 
   #### When a slow test is infra
 
-  A test that is too slow is infra, not failed, if the lab lost that time to a host stall or to other programs' CPU use:
+  A missed deadline is infra, not failed, if the lab lost at least 40 % of the step's time to a host stall or to other programs' CPU use: for
+  example, 12 s of a step of 30 s. Under `stall at most`, a tenth of the wait is enough if it covers the excess. A failed operation counts only
+  if its [result](python-api.md#operationresult) has `timed_out`.
 
-  | what was too slow | infra if the lost time | example |
-  |---|---|---|
-  | a step with a deadline | is at least 40 % of the step | a step times out after 30 s, of which the lab lost 12 s or more |
-  | a wait under `stall at most` | is at least 40 % of the wait; or covers the excess, and is at least a tenth of the wait | a request waits 13 s against a limit of 10 s, and the lab lost 3 s or more |
-
-  A failed operation counts as too slow only if its [result](python-api.md#operationresult) has `timed_out`, so not if anything else went wrong
-  too. The messages of outside managers are also searched for words such as "timed out".
-
-  Load inside the lab, such as `cpu hog`, does not count, and a wrong result is never infra. CPU contention is read from the pressure statistics of the lab's cgroup.
-  Without those (Vagrant, Compose, existing machines, rootless labs, no cgroup v2 mount), only host stalls are detected.
-
-  #### Parts of the report
-
-  | part of an open row | content |
-  |---|---|
-  | promises | those that were broken or not shown, with their counts; all of them if the row passed |
-  | Advice | the setting that would help |
-  | latency | a service's slowest answer, by the time at which the request was sent, on a logarithmic scale. The grey band is the fault |
-  | errors | the share of those requests that got no answer, or a wrong one |
-  | nodes, answers/s | the [timeline](running-tests.md#the-run-page) of the same period, without unaffected nodes; for a job, of its run |
-  | figures | counts and times, beside those without faults |
-  | folded below | the full message, the timeline of the whole test, the logs, and the command that reruns the test |
-
-  If a fault was repeated for several components, a row that did not pass shows only the last time. In other suites, the rows of
-  `Job Should Survive` and `Service Should Survive` have the same parts.
-
-  | element | meaning |
-  |---|---|
-  | a node's bar | its latest state as seen by the tests, the supervisor or Ray; striped when unhealthy, dashed until first observed |
-  | black bar above it | a numbered fault, from injection to healing |
-  | pale blue bar | a step that leaves the node's state unchanged, such as a deployment |
-  | blue area below the nodes | answers per second of a workload; a red frame marks its longest stall |
-
-  Quoted log lines keep their own timestamps, and `Show The Timeline` counts from the suite's first observation. A card's logs have each
-  application's last 200 lines and last traceback, without Serve's lines for successful requests. The evidence page, `evidence/TEST/index.html`,
-  has the last 200 lines of each log, and hides successful health polls until you tick "Show health polls".
-
-  `make trends` writes `results/trends.html`, with durations, failures and flaky tests across all recorded runs. Once it or `make test` has
-  installed robotframework-dashboard, every `make` target that runs suites records its run. Add other runs with
-  `robotdashboard -o DIRECTORY/output.xml -d results/trends.db`.
+  Load inside the lab, such as `cpu hog`, does not count. CPU contention is read from the pressure statistics of the lab's cgroup. Without
+  those (Vagrant, Compose, existing machines, rootless labs, no cgroup v2 mount), only host stalls are detected.
 
 sage-test try: |
   #### What try detects
@@ -671,30 +453,20 @@ sage-test try: |
 
   - **Files.** The project is uploaded if the script imports or names another of its files. `--working-dir` overrides that.
   - **The request.** Without `--ask`, it is `GET /`, or a Serve config's first route if none is at `/`.
-  - **Packages.** They come from `uv.lock`, `poetry.lock`, `pylock.toml`, `pyproject.toml` or `requirements.txt`,
-    [as their tool would install them](deploy.md#dependencies). `-r` overrides that,
-    and may be repeated; to install no packages, pass `-r ray`. A service always gets `ray[serve]`. Imports such as `ray.tune` add Ray's extras. Without such a
-    file, a few common imports such as `numpy`, `pandas` and `sklearn` are recognised; name all others with `-r`.
+  - **Packages.** They come from the project's files, [as for `deploy`](deploy.md#dependencies). Without such a file, only Ray's extras and a few
+    common imports such as `numpy` are recognised; name all others with `-r`. To install no packages, pass `-r ray`.
   - **Ray.** A project that pins another [supported release](install.md#support-matrix) gets it on a container lab. `SAGE_LAB_RAY` overrides the pin.
-    A dependency's pin shows only at the installation, so `try` then starts again with that release.
-
-  On other labs than new containers, a job gets two workers. An application that needs more resources is stopped within seconds, with the
-  option to use. A [topology](#topology-keys) sets the real memory. Ray listens on its default ports.
 
   The cluster has a `cluster.keepalive` of 10 s, so that a power cut costs little time; `--env RAY_grpc_client_keepalive_time_ms=300000` tests
   [Ray's default](operations.md#fast-failover).
 
-  An unset secret is an error before a lab is made. So is `--env API_KEY=$API_KEY`, which would hide nothing.
-
   #### The default faults
 
   Each fault targets only one task function, and the faults take the functions in turn. In a pipeline of `load`, `train` and `save`, one fault
-  may hit only `load`, so keep the first six default faults to hit `train` and `save` too. `lost for good` is repeated for each component too.
+  may hit only `load`, so keep the first six default faults to hit `train` and `save` too.
   A service is redeployed if a fault leaves all replicas of a deployment on one node.
 
-  `frozen` and `isolated` last 8 s, so a service that only waits for the node clearly breaks the default stall limit. `cpu hog` runs with
-  `niceness=15`, as a busy neighbour at the priority of Ray's workers. In a suite without that option, it takes the CPU away from them.
-  A service's eviction has 30 s of notice. With less than its graceful shutdown timeout of 20 s, Serve stops a replica before its successor runs.
+  `frozen` and `isolated` last 8 s, which exceeds the default stall limit. `cpu hog` runs with `niceness=15`, the priority of Ray's workers.
 
   - `--dependency` takes the arguments of `Start Dependency`, quoted as for a shell. Each dependency is killed, powered off, frozen and
     isolated; the default promises on availability do not apply to these rows.
@@ -704,11 +476,8 @@ sage-test try: |
 
   #### Manifests
 
-  A manifest's cluster replaces these defaults, and options override both. Whatever the lab ignores or scales down is printed before the run,
-  and shown in the report. The first RayJob or RayService of a file counts.
-
-  The file is YAML or JSON, of at most 1 MiB and 5,000 documents. It may be the `List` that `kubectl get -o yaml` prints. Render a Helm chart
-  first, with `helm template CHART > rendered.yaml`.
+  The first RayJob or RayService of a YAML or JSON file counts, and options override its cluster. Whatever the lab ignores or scales down is
+  printed before the run, and shown in the report.
 
   | the manifest's | in the lab |
   |---|---|
@@ -719,47 +488,28 @@ sage-test try: |
   | Ray release, from the tag of Ray's own image, or else `rayVersion` | that release, if it is [supported](install.md#support-matrix) and the lab is new containers; otherwise the lab's own. `SAGE_LAB_RAY` overrides it |
   | `RAY_*` variables | set on the group's nodes, except addresses, credentials and storage. Ray's own keepalive of 5 minutes applies unless one of them sets it |
   | other variables | set for the application on all nodes. Where groups differ, a job's driver gets the head's value, and tasks and actors the last group's. Pass those from a Secret as [secrets](try.md#your-own-application) |
-  | `$(NAME)` in a variable | the container's earlier variable of that name; unchanged if the file lacks its value. `$$` is a literal `$` |
   | ConfigMaps in the same file | read-only files at their `mountPath`, and variables |
   | `pip` and `uv` packages | requirements. The image is not used: name its packages with `-r` |
   | a `working_dir` URL | replaced by local files: those beside the manifest or above it in the project, or `--working-dir` |
   | GCS fault tolerance | `recovery.keep_workers`, from Ray 2.60 on. For `--fault 'head lost'`, an older release is replaced by the installed one |
 
-  As on KubeRay, each node has the label `ray.io/node-group`, with its `groupName` or `headgroup`. The nodes of a RayService also get
-  KubeRay's defaults: `RAY_timeout_ms_task_wait_for_death_info=0`, `RAY_gcs_server_request_timeout_seconds=5` and `RAY_SERVE_KV_TIMEOUT_S=5`.
-
+  Nodes get KubeRay's label `ray.io/node-group`, and those of a RayService its default timeouts.
   A head with CPUs takes work, as in production, and only `head lost` hits it there. Pass `--head-cpus 0` if a row is inconclusive for that reason.
-  A manifest without a cluster gets the default one. One without a worker group needs `--workers`, and a RayJob needs an `entrypoint`.
 
   #### Warm runs
 
-  Each run removes its application, also after a failure or Ctrl-C: code, environment, processes, actors and placement groups (detached ones
-  too), dependencies with their data, faults, and new entries in `$SHARED_DIR`, `/tmp`, `/var/tmp`, `/dev/shm` and the home directory. If
-  something cannot be removed, Ray is stopped or the lab removed, with a warning.
+  Each run removes its application with its processes, actors, dependencies and new files. Other packages or cluster settings restart Ray, and
+  another number of workers or Ray release makes a new lab.
 
-  | since the last run | starts anew |
-  |---|---|
-  | other code, requests, faults or `--env` | only the application |
-  | other Serve options, such as `http_options`; always for a job, a gRPC service, or a script that calls `serve.run` | Serve |
-  | other packages or cluster settings, a secret in the last run's environment, or a suite that uses the cluster before its first application | Ray |
-  | another number of workers or Ray release, a killed run, or a run without `--warm` | the lab |
-
-  - One run at a time can use a warm lab. Give a second one its own `SAGE_LAB`.
-  - Only machines that a run created are kept warm, not those of `sage-lab up`, `vagrant up` or an inventory. To pytest, `warm` means `1`.
+  - Only machines that a run created are kept warm, not those of `sage-lab up`, `vagrant up` or an inventory.
   - Ray keeps its daemons' logs, its key-value store, the packages that a script uploads itself, and its records of ended jobs and actors,
     which include their environment. Serve's own metrics go on counting, so `Metric Should Be` is inconclusive for them.
   - An unchanged list of packages is not resolved again, so it gets no newer releases.
 
 sage-test explore: |
-  It injects one fault at a time, for up to 10 s, into workers with work, dependencies and a shared directory that is in use. `--fault` names
-  the faults, and `--seed` repeats their sequence. Wrong results, bad writes and a missing recovery are failures; availability counts only with
-  `--should`.
-
-  The first failure is shrunk: without the upgrade, without the delay, and with half the duration, for as long as it still fails. The smallest
-  row that fails two more times, or else the original one, goes into `found.robot` and the file of `--save`. The setup and these replays are
-  not part of `--minutes`. Ctrl-C during the replays keeps the failure.
-
-  A search is a sample. Its summary lists the untested pairs of fault and target, and `results/explore/search.json` lists every run.
+  It injects one fault at a time, for up to 10 s, into workers with work, dependencies and a shared directory that is in use. Wrong results, bad
+  writes and a missing recovery are failures; availability counts only with `--should`. The setup and the replays of a failure are not part of
+  `--minutes`. The summary lists the untested pairs of fault and target, and `results/explore/search.json` lists every run.
 
 sage-test verdict: |
   The summaries name the lab, and list the steps that were not checked. The JSON summary has these keys:
@@ -784,7 +534,7 @@ sage-test verdict: |
   | `tags` | its tags |
   | `not_checked` | the checks that its steps could not make |
   | `rows_not_run` | the rows of its table that were not run, each with the reason |
-  | `rows` | the results of its job's or service's rows; empty in results of releases that did not record them |
+  | `rows` | the results of its job's or service's rows |
 
   #### Rows in JSON
 
@@ -832,20 +582,13 @@ sage-test compare: |
 
   `robot/failure.robot` also works without a supervisor: all nodes must run again in time after each fault, and repaired nodes must run a task.
 
-  A step that cannot check your manager makes its test inconclusive. With the tag `may-skip:managers` or `may-skip:supervisor`, the summary
-  and the report list it as "not checked" instead:
-
-  | not checked | when |
-  |---|---|
-  | parallel starts, killed processes, drains | always, because commands do not report them |
-  | a node's resources, and archived logs | if `ignores` has the key |
-  | the detection of faults, and false alarms | without a supervisor |
+  Commands do not report parallel starts, killed processes or drains. Steps that check those, or a key in `ignores`, need the tag
+  `may-skip:managers`; those that check the detection of faults need `may-skip:supervisor`. They are then listed as not checked.
 
   #### A Python module
 
   ```
   robot --pythonpath DIRECTORY --variable MANAGERS:my_managers robot/lifecycle.robot
-  SAGE_MANAGERS=my_managers PYTHONPATH=DIRECTORY make lifecycle
   ```
 
   The module needs two classes. Missing members are reported before the first test.
@@ -870,30 +613,8 @@ sage-test compare: |
 
   `robot/connection.robot`, `robot/command-line.robot` and part of `robot/recovery.robot` always test `sage_cluster` itself.
 
-  #### Three managers compared
-
-  ```
-  sage-test compare --managers resources/managers/sage-cluster.yaml --managers resources/managers/ssh-and-ray.yaml \
-      --managers resources/managers/ray-up.yaml robot/lifecycle.robot
-  ```
-
-  | test | sage-cluster | ssh and `ray start` | `ray up` |
-  |---|---|---|---|
-  | Starting Twice Changes Nothing | passed | **failed**: restarts everything | **failed**: restarts everything |
-  | Conda Environment Is Activated Where Configured | passed | unsupported | unsupported |
-  | One Unreachable Worker Holds Up No Other | passed | unsupported | unsupported |
-  | The Head Starts And Stops Alone | passed | unsupported | unsupported |
-  | Stop Leaves Nothing Behind | passed | **failed**: leaves session directories | **failed**: leaves log monitors running |
-  | Stop Ends Nothing But The Cluster | passed | **failed**: stops the user's other cluster | **failed**: leaves log monitors running |
-  | A Taken Head Port Is Named | passed | **failed**: prints Ray's traceback | **failed**: prints "SSH command failed" |
-  | the suite's other tests | passed | passed | passed |
-
-  `ray down` stops only the head; the workers' raylets exit about a minute later, but their log monitors do not.
-
 sage-test defects: |
-  `tests/unit/sage_test/test_defects.py` reports entries that no longer match the source.
-
-  Only `caught` gives exit status 0:
+  Only `caught` gives exit status 0. The defects show that particular tests can fail, not that the suites find every defect.
 
   | verdict | meaning |
   |---|---|
@@ -902,15 +623,4 @@ sage-test defects: |
   | setup failed, teardown failed | only that part failed; leading assignments and `Given` steps count as setup |
   | control failed | the test also fails without the defect |
   | blamed on the lab | the test ended as infra or inconclusive |
-  | not run | the test was skipped or not found, or an import failed |
-  | timed out | the run exceeded 15 minutes |
-
-  A test's own checks are its `When` and `Then` steps, the rows of its table, and the library's checks after every operation and test. For a
-  defect that breaks every start, name a test that starts the cluster in a `When` step.
-
-  A test must show behaviour, not a displayed value: a protection refuses something, a fault lasts until something meets it, and no second
-  mechanism, such as a retry, can hide the failure.
-
-  The entries show that particular tests can fail, not that the suites find every defect. An entry's test may fail in its setup, so check
-  that the outcome is `caught`. Some defects are out of reach: they need minutes of waiting, or something that a lab lacks, such as a host
-  with two addresses.
+  | not run, timed out | the test was skipped or not found, an import failed, or the run exceeded 15 minutes |

@@ -5,15 +5,8 @@ Settings of every node: |
 
   `setup_commands` prepare Ray's environment. Ray's limit on open files needs none: it is raised to 65,536, as far as the hard limit allows.
 
-  The commands can run before any operation on a node, including `status` and dry runs, so these entries
-  are skipped:
-
-  - those that start or stop Ray, kill processes, delete data, or remove or replace packages. Scripts that an entry calls are not inspected;
-  - in a file imported by release 0.1.0, all that are not known to be harmless. Review them, then delete the file's comment
-    `Made of ... by 'sage-cluster config import'.`
-
-  The parts of a skipped entry that prepare the environment still run. Operations warn about the entry, and `config check` fails until you
-  correct it.
+  The commands can run before any operation on a node, including `status` and dry runs. So those that start or stop Ray, kill processes, delete
+  data, or remove or replace packages are skipped, and `config check` fails until you correct them. Scripts that an entry calls are not inspected.
 
 cluster: |
   ### Keepalive
@@ -21,17 +14,13 @@ cluster: |
   The head's `--system-config` carries `keepalive` to every node and driver.
   Your own `RAY_grpc_client_keepalive_time_ms` in `head.env` disables the key; set that variable on all nodes, or Ray answers "too many pings".
 
-  A machine that reboots refuses the ping, so its tasks are retried soon after it is back. If it stays off, they are retried 60 s after
-  the ping, or twice that if Ray then queries the dead raylet on an idle connection. That limit is gRPC's, and also ends a call to a paused
-  actor. See the [measurements](measurements.md#failover).
-
   ### Packages and locks
 
-  With `python_version` and `ray_version`, the keys `conda_env`, `python_path` and `ray_command` are ignored. Ray must be 2.49 or later, and 2.61
-  needs Python 3.11 or later. Nodes may be x86_64 or, untested, aarch64. Their login scripts must not read standard input.
+  With `python_version` and `ray_version`, Ray 2.61 needs Python 3.11 or later.
+  Nodes may be x86_64 or, untested, aarch64. Their login scripts must not read standard input.
   `~/.sage/environments/current` links to the environment. Your pins may replace any package but Ray, within the versions that Ray allows.
 
-  The controller takes Python from conda-forge and the wheels from pip's index. `3.12` means the newest 3.12.x when it is first resolved; name
+  `3.12` means the newest 3.12.x when it is first resolved; name
   the patch release to get a later one. The files' names and SHA-256 digests are [recorded with the cluster](operations.md#change-a-shared-cluster),
   so later workers and colleagues get the same files. Another platform gets its own lock, with the same Python and Ray releases.
 
@@ -43,32 +32,19 @@ cluster: |
 
   ### How logs are pruned
 
-  `cluster.log_max_size` applies once to the running Ray's logs and once to the saved ones. Each is also limited to a quarter of its disk, and
-  a file counts as at least 4 kB. `config init` writes 1 GB; without the key, nothing is pruned by size.
+  `cluster.log_max_size` applies once to the running Ray's logs and once to the saved ones. Each is also limited to a quarter of its disk.
 
   | logs | are in | are pruned |
   |---|---|---|
   | of the running Ray | `temp_dir` | to 90 % of the limit, while a supervisor runs. `status` warns beyond the limit, or beyond 1 GB without one |
-  | of the last 12 runs | `log_dir`, from the next stop or start on | at each stop or start, and once they are older than `cluster.log_max_days`. A repair that finds over 3,000 files prunes them after its start |
+  | of the last 12 runs | `log_dir`, from the next stop or start on | at each stop or start, and once they are older than `cluster.log_max_days` |
 
-  Pruning goes through these steps until the logs fit. A *cut* file keeps its job's id, and its last MiB or less.
-
-  1. Cut each file that takes over a quarter of the limit.
-  2. Delete the logs of ended worker processes and the like, oldest first.
-  3. Cut the output of ended jobs, and then the logs of Ray's servers.
-  4. Delete those, in the same order.
-
-  Pruning follows no link. In a running Ray it deletes only your own files that are named like logs, and that no process uses. If the logs in
-  use take a quarter of the disk, or exceed the limit on a filling disk, the largest are cut too. Whoever follows a job's cut output has to
-  follow it anew. A running worker's log `NAME` goes on as `worker-cutN-NAME`, `raylet.err` as `raylet-cutN-raylet.err`, and `gcs_server.err` likewise, from which Ray forwards the new lines to the driver. Its last
-  lines before the cut are in `NAME.0`, and `NAME` itself says so.
-
-  With over 1,000 log files, `status` uses a measurement that can be ten minutes old.
+  Very large files are cut to their last MiB first. The logs of ended worker processes are deleted next, oldest first; those of ended jobs and
+  Ray's servers go last. Logs in use are cut only if they take a quarter of the disk, or exceed the limit on a filling disk. Whoever follows a
+  job's cut output has to follow it anew. A cut log of a running worker or raylet says where it continues.
 
   Each start, repair and stop deletes the objects that the node's ended raylet spilled, in every directory of Ray's spilling configuration.
   With TLS, only the first directory is known.
-
-  Ray itself limits the caches of runtime environments, by default to 10 GB for each kind of packages. [Uploads](cluster.md#files-that-jobs-write) have no limit. A restart of the node frees both.
 
 recovery: |
   With `keep_workers`, set `RAY_gcs_rpc_server_reconnect_timeout_s` in `worker.env` for another limit than ten minutes.
@@ -144,15 +120,8 @@ A health check: |
   The command runs in Ray's working directory, with Ray's environment. A worker's own keys override those of `worker` one by one.
   Any exit status but 0 fails. Scripts are not uploaded. Keep secrets in `env`: the command is visible on the node, and its output appears in `status` and in events.
 
-  | the check | result |
-  |---|---|
-  | fails before your start or its dry run | that node is not started |
-  | fails three times in a row on a worker, or once before its repair | the worker is quarantined, drained within `cluster.drain_timeout` and stopped |
-  | passes again | the worker is started |
-  | keeps failing on the head, or on most nodes | the event `unhealthy` and the state `suspect`; nothing is drained, and repairs continue |
-
-  "Most nodes" means at least two, and more than half of those that have a check. If a mistyped command fails on all four workers, the
-  cluster keeps them. If one of the four loses its GPU, that worker is drained.
+  A failed check prevents a node's start or repair. [It drains no worker](operations.md#health-checks) if it fails on the head or on most
+  nodes, which means at least two, and more than half of those that have a check.
 
   Where `num_gpus` is set and `nvidia-smi` is on the `PATH`, `nvidia-smi -L` must list that many GPUs or MIG instances, among them the first
   `num_gpus` entries of `CUDA_VISIBLE_DEVICES`. If you offer more on purpose, set `health_check: {gpus: false}`. Without `num_gpus`, a
@@ -162,26 +131,20 @@ An image: |
   `image` is valid in `cluster`, `head`, `worker`, a group and a worker's entry. vLLM's image has had no Ray since 0.18, so add it.
 
   - Options are quoted as in a shell. `~` at the start of a path is the SSH user's home; nothing else is expanded.
-  - **A container has no GPU unless you ask.** `num_gpus` adds `--gpus all`, or `--device nvidia.com/gpu=all` for Podman, which need NVIDIA's
-    container toolkit. Your own `--gpus`, `--runtime nvidia` or GPU `--device` replaces that.
+  - `num_gpus` adds `--gpus all`, or `--device nvidia.com/gpu=all` for Podman. Your own `--gpus`, `--runtime nvidia` or GPU `--device` replaces that.
   - A mount below `/root` or `/home/ray`, as guides give it for model caches, also appears at that place in the SSH user's home.
   - `--shm-size` has no effect, because the container has all of the host's `/dev/shm`.
   - For InfiniBand, NCCL needs `--ulimit memlock=-1 --device /dev/infiniband`.
-  - Put variables into `env`, which reaches no command line, or use `--env-file`. `-e NAME=value` is refused, except for the three with
-    which NVIDIA's runtime selects devices and driver capabilities, or skips its requirements.
   - `python_path`, `ray_command`, `conda_env`, `setup_commands`, `health_check` and `sage-cluster ssh` apply inside the container.
 
   ### The container
 
   Each node has one container with the label `sage-cluster`. A start creates it; a stop or a failed start removes it, and no other. The
-  supervisor recreates it after a kill, a reboot or a restart of the engine, also if the engine can no longer read it. On a stopped node, a dry run or a deployment uses a temporary
-  container, and creates the mounted directories.
+  supervisor recreates it after a kill, a reboot or a restart of the engine.
 
   | property | value |
   |---|---|
   | process | an init process and `sleep`. The image's entry point is not run; NGC's sets up CUDA's forward compatibility, so put that into `setup_commands` |
-  | network, IPC, host name | the host's |
-  | user | the SSH user, under the image's name for that id if it has one |
   | groups | the SSH user's, and 100, which may read `/home/ray` in Ray's images. Rootless Podman passes the user's groups only with `--group-add keep-groups`, which needs crun and Podman 4.3 |
   | working directory | the image's `WORKDIR`, which the user may write to; without one, the home |
   | mounts | `temp_dir`, `log_dir`, `sage_home` and `~/.sage`, at the same paths. Nothing else of the host's home is visible: for its SSH keys, add `-v ~/.ssh:~/.ssh:ro` |
@@ -193,17 +156,12 @@ An image: |
   Results, model caches and whatever else jobs create in the home are in `~/.sage/container-home` of the host. New entries of the working
   directory are in `~/.sage/container-files`. The next container has both, also with another image.
 
-  | files | are |
-  |---|---|
-  | `~/ray_results`, and the caches of Hugging Face and PyTorch in `~/.cache` | on a mount, unless the image has files there |
-  | the rest of the home | on a mount, unless the image has files there and the SSH user is root, or the image's settings point there |
-  | new entries beside the image's files, in those directories or the working directory | copied out before the container is removed. From then on a directory is a mount, and a file is copied back in |
-  | new entries elsewhere, as in `/tmp` or `/var/lib`, and edited files of the image | copied to `job_files_container_…` in the node's `log_dir`; the next container does not have them |
-  | elsewhere, packages (as in `site-packages`, `/usr/bin` and `/usr/lib`), caches, `/run` and `/tmp/tmp*` | removed with the container |
+  New entries elsewhere, as in `/tmp`, and edited files of the image are copied to `job_files_container_…` in the node's `log_dir`; the next
+  container does not have them. Outside the home and the working directory, packages, caches, `/run` and `/tmp/tmp*` are removed with the container.
 
   If the copy fails, the container stays, and the error says why. A copy that outlasts the command goes on; repeat the command later.
-  Files that are not on a mount yet are lost if you remove the container yourself, or if a power cut has damaged it. To get rid of a saved
-  entry, delete it on the host.
+  Files outside the mounts, such as new ones beside the image's own, are lost if you remove the container yourself, or if a power cut has
+  damaged it.
 
   ### Pinned images
 
@@ -215,17 +173,10 @@ An image: |
   Each node tags the images of its last three upgrades as `localhost/sage-cluster-...`, so they stay if you rebuild or remove their names.
   `image prune --all` still deletes an image that no container uses.
 
-  Until the restart, repairs and new workers get the pinned image.
-
   ### Limits of images
 
-  These are refused with an image:
-
-  - `cluster.python_version` and `cluster.ray_version`;
-  - `supervisor install --on head`: install the service on a controller instead;
-  - `head start` and `head restart` of a stopped head, before the cluster's first `start` in an image;
-  - rootless Docker, and a `sage_home` or `log_dir` that is relative;
-  - run options that set the container's name, user, namespaces, ports, entry point or lifetime.
+  An image excludes `cluster.python_version`, `cluster.ray_version` and `supervisor install --on head`. Rootless Docker is refused, and so are
+  run options that set the container's name, user, namespaces, ports, entry point or lifetime.
 
   Before you run suites on [your machines](labs.md#existing-machines), pull the image there, or its size counts as left behind by a test.
 
