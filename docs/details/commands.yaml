@@ -8,13 +8,13 @@ sage-cluster: |
   | conda, mamba, micromamba, pixi | found by name in the usual places, or through `setup_commands` or the login shell; activation scripts run |
   | venv, uv, poetry | selected by `python_path` or `ray_command`; `uv run ray` never syncs |
   | `pip install --user`, `uv tool`, `pipx`, pyenv | `ray` is found in `~/.local/bin` or on the login shell's `PATH` |
-  | a Python that runs only after `module load` | put that into `setup_commands`; if the node's `python3` is older than 3.9, name a wrapper script as `python_path` |
+  | `module load`, which a Python needs first | put that into `setup_commands`; if the node's `python3` is older than 3.9, name a wrapper script as `python_path` |
   | variables or an activation in `~/.bashrc` | Debian's file skips them outside a terminal; put them into `env` or `setup_commands` |
   | sh, bash, zsh, tcsh or fish; login scripts that print, are slow, or read standard input | work |
   | RSA, ECDSA and Ed25519 keys; certificates; the agent | as with `ssh` |
   | `~/.ssh/config`, with jump hosts and proxies | read by `ssh -G`; the cluster's configuration takes precedence. `StrictHostKeyChecking no` accepts new keys, but no changed ones |
   | `ControlPath`, `PKCS11Provider`, `HostbasedAuthentication`, `KnownHostsCommand`, `VerifyHostKeyDNS`, `NoHostAuthenticationForLocalhost`, `BindInterface`; lists of algorithms; passwords and Kerberos | not followed; a failed login names the option or method |
-  | `MaxStartups` and `MaxSessions` of sshd; IPv6 only; `127.0.1.1 HOST` in `/etc/hosts`; Linux before 5.3 | work |
+  | `127.0.1.1 HOST` in `/etc/hosts`; IPv6 only; sshd's `MaxStartups` and `MaxSessions`; Linux before 5.3 | work |
   | several nodes on one machine; a home directory shared by all nodes | each node has its own directory, ports and logs, except on [older Ray](#ray-before-255) |
   | a new host name | the node keeps its [state files](state.md#files-on-a-node), unless it is a container or its network cards change too |
   | a temp cleaner empties `temp_dir` | the node is `incomplete`, and is restarted |
@@ -47,8 +47,20 @@ sage-cluster config import: |
   | Ansible inventory: INI, YAML or `ansible-inventory --list` | all SSH hosts; `--pool` selects a group |
   | one `[USER@]HOST[:PORT]` on each line | read as an inventory without groups; a host with another user or port is a further node |
 
-  The start commands of `ray up` are parsed, and never run. Options and variables of `ray start` become keys, and commands that prepare the
-  environment become `conda_env` or `setup_commands`. All others are omitted, and so are wrappers: for `uv run`, set `ray_command` yourself.
+  The start commands of `ray up` are parsed, and never run.
+
+  | source | result |
+  |---|---|
+  | `A=1 ray start OPTIONS` | `env`, and keys such as `num_gpus`, or `ray_args` |
+  | `conda activate ml` | `conda_env` |
+  | `export`, `cd`, `ulimit`, `module load`, `source` of an activation script | `setup_commands` |
+  | other commands, and wrappers | omitted; for `uv run`, set `ray_command` yourself |
+
+  In SAGE's later format:
+
+  - `auth.ssh_user`, `ssh_private_key` and `connect_timeout` move to `ssh`;
+  - `ray.worker_*` keys move to `worker`, and the other ports, hosts and directories of `ray` to `head`;
+  - `ray.num_cpus`, `num_gpus` and `object_store_memory` apply to both.
 
   Ansible's groups and variables are resolved in Ansible's order, with the defaults of `ansible.cfg`. Vaults, inventory plugins and templates
   other than `{{ name }}` are not evaluated. The head is guessed from names such as `head` or `master`, or else is the first host, so check it.
@@ -98,7 +110,8 @@ sage-cluster restart: |
   reinstalled machine without any Python; run `start` then.
 
   The deployed code follows the upgrade. If it came from this controller and its source still exists, it is built again from that source as it
-  is now, with a warning if that has changed. Otherwise, and after a rollback, [its files are copied](#how-a-node-gets-a-release). If neither
+  is now, with a warning if that has changed, or from a newly set `deploy.project`.
+  Otherwise, and after a rollback, [its files are copied](#how-a-node-gets-a-release). If neither
   works, the restart refuses. Releases of single nodes are not carried over.
 
 sage-cluster reconcile: |
@@ -159,7 +172,7 @@ sage-cluster deploy: |
     processor, and no newer C library than theirs. Otherwise build its wheel elsewhere, and name that in the requirements.
   - **Passwords** come from an index's URL, `${NAME}` in a requirements file, `.netrc`, `UV_INDEX_NAME_PASSWORD` or
     `POETRY_HTTP_BASIC_NAME_PASSWORD`, each with its `_USERNAME`. Those stored by `uv auth` or `poetry config` are not used.
-  - **A git URL's password** needs git 2.31, and reaches no command line.
+  - **A git URL's password** goes to git through its environment, which needs git 2.31. One in a dependency's own metadata is refused.
   - **`deploy.wheels` replaces every index**, so it must hold the locked versions. Git and URL dependencies still come from their sources.
   - **The result is cached** until a file of dependencies changes. To get newer versions without a lock, delete `needed/` in `deploy.cache`.
 
@@ -168,8 +181,8 @@ sage-cluster deploy: |
 
   #### Replace a node's packages
 
-  `deploy.replaceable` lets a release bring other versions than the node has installed. The node's own files do not change. The
-  default is `["*"]`, so a lock wins. Ray is never replaced: a lock with another Ray is refused.
+  `deploy.replaceable` lets a release bring other versions than the node has installed. The node's own files do not change.
+  Ray is never replaced: a lock with another Ray is refused.
 
   | entry | effect |
   |---|---|
@@ -324,9 +337,8 @@ sage-lab: |
 sage-lab up: |
   #### Topology keys
 
-  A topology is a YAML file such as those in `resources/topologies/`. Pass its path or name to `sage-lab up --topology`. All keys are
-  optional, and sizes apply to each node. A size is a number of bytes or has a unit (`1.5 GiB`, `2 GB`), and is at least 64 MiB. A lab has
-  at most 200 nodes.
+  All keys of a topology are optional, and sizes apply to each node. A size is a number of bytes or has a unit (`1.5 GiB`, `2 GB`).
+  A lab has at most 200 nodes.
 
   | key | default | meaning |
   |---|---|---|
@@ -341,7 +353,7 @@ sage-lab up: |
 
   #### Inventory keys
 
-  labs.md says [what the machines need](labs.md#existing-machines). Relative paths on the controller start at the inventory's directory.
+  The machines have [further requirements](labs.md#existing-machines). Relative paths on the controller start at the inventory's directory.
 
   | inventory key | scope | default | meaning |
   |---|---|---|---|
@@ -374,8 +386,15 @@ sage-lab faults: |
   - A plugin that cannot be loaded is named in a warning. If its fault is active, other faults still heal, and `sage-lab down` names that one.
 
 sage-test init: |
-  The suites are `robot/lifecycle.robot`, a table to [extend](writing-tests.md) in `robot/faults.robot`, and `robot/application.robot` if the
-  directory has a Ray application. Add that one's right answer with `expect=`. [ci.md](ci.md) explains the workflow.
+  | file | purpose |
+  |---|---|
+  | `robot/application.robot` | the suite of [`sage-test try`](try.md), if there is a Ray application. Add its right answer with `expect=` |
+  | `robot/lifecycle.robot`, `robot/faults.robot` | the standard lifecycle suite, and a table to [extend](writing-tests.md) |
+  | `Vagrantfile`, `resources/topologies/default.yaml` | the lab's machines |
+  | `.github/workflows/cluster.yml` | the [workflow](ci.md) |
+  | `robocop.toml` | the [style rules](writing-tests.md#find-mistakes) |
+  | `robot.toml`, `.vscode/extensions.json` | settings for RobotCode |
+  | `.gitignore` | ignores results and Vagrant's state |
 
   Of several applications, a manifest comes first, then a Serve config, a service's script and a job's script. `--application` names another.
 
@@ -417,14 +436,12 @@ sage-test run: |
 
   #### Cancelled runs
 
-  A killed run leaves its settings in a lab that stays up, as
-  does `KEEP_LAB=on-fail`. The next run on that lab warns, heals the faults, stops the cluster and restores the lab's own configuration.
+  After a killed run or `KEEP_LAB=on-fail`, the next run on that lab heals the faults, stops the cluster and restores the lab's configuration.
   It does not undo a test's other changes on the nodes, such as files and their permissions.
 
   If a run is killed, or Robot crashes or fills the disk, `sage-test verdict results/output.xml` reads the finished tests from
-  `output.xml.partial`. One more, inconclusive entry, "Rest Of The Run", stands for the others. `run.html` shows the same, but may lack the
-  last tests if they were short. There is no `log.html`, and the run cannot be rerun. The same entry stands for a parallel process that
-  broke off, and for a shard that is missing from a merge.
+  `output.xml.partial`. One more, inconclusive entry, "Rest Of The Run", stands for the others. There is no `log.html`, and the run
+  cannot be rerun. A parallel process that broke off, or a shard that is missing from a merge, gets the same entry.
 
   If `sage-test run` cannot begin, for example because no test matches, the last run's files are in `results/.earlier`.
 

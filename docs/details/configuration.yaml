@@ -16,12 +16,12 @@ cluster: |
 
   ### Packages and locks
 
-  With `python_version` and `ray_version`, Ray 2.61 needs Python 3.11 or later.
+  These rules apply with `python_version` and `ray_version`. Ray 2.61 needs Python 3.11 or later.
   Nodes may be x86_64 or, untested, aarch64. Their login scripts must not read standard input.
   `~/.sage/environments/current` links to the environment. Your pins may replace any package but Ray, within the versions that Ray allows.
 
-  `3.12` means the newest 3.12.x when it is first resolved; name
-  the patch release to get a later one. The files' names and SHA-256 digests are [recorded with the cluster](operations.md#change-a-shared-cluster),
+  `3.12` means the newest 3.12.x when it is first resolved; name the patch release to get a later one.
+  The files' names and SHA-256 digests are [recorded with the cluster](operations.md#change-a-shared-cluster),
   so later workers and colleagues get the same files. Another platform gets its own lock, with the same Python and Ray releases.
 
   | the controller has | do this |
@@ -39,7 +39,7 @@ cluster: |
   | of the running Ray | `temp_dir` | to 90 % of the limit, while a supervisor runs. `status` warns beyond the limit, or beyond 1 GB without one |
   | of the last 12 runs | `log_dir`, from the next stop or start on | at each stop or start, and once they are older than `cluster.log_max_days` |
 
-  Very large files are cut to their last MiB first. The logs of ended worker processes are deleted next, oldest first; those of ended jobs and
+  Very large files are cut first, to their last MiB or less. The logs of ended worker processes are deleted next, oldest first; those of ended jobs and
   Ray's servers go last. Logs in use are cut only if they take a quarter of the disk, or exceed the limit on a filling disk. Whoever follows a
   job's cut output has to follow it anew. A cut log of a running worker or raylet says where it continues.
 
@@ -117,8 +117,8 @@ A declared job: |
   `reconcile` or `head move` submits the job.
 
 A health check: |
-  The command runs in Ray's working directory, with Ray's environment. A worker's own keys override those of `worker` one by one.
-  Any exit status but 0 fails. Scripts are not uploaded. Keep secrets in `env`: the command is visible on the node, and its output appears in `status` and in events.
+  The command runs in Ray's working directory, with Ray's environment.
+  Scripts are not uploaded. Keep secrets in `env`: the command is visible on the node, and its output appears in `status` and in events.
 
   A failed check prevents a node's start or repair. [It drains no worker](operations.md#health-checks) if it fails on the head or on most
   nodes, which means at least two, and more than half of those that have a check.
@@ -128,7 +128,7 @@ A health check: |
   failing `nvidia-smi` is only a warning at the start. No real GPU was tested: the lab's fault `gpu lost` uses a stand-in for `nvidia-smi`.
 
 An image: |
-  `image` is valid in `cluster`, `head`, `worker`, a group and a worker's entry. vLLM's image has had no Ray since 0.18, so add it.
+  vLLM's image has had no Ray since 0.18, so add it.
 
   - Options are quoted as in a shell. `~` at the start of a path is the SSH user's home; nothing else is expanded.
   - `num_gpus` adds `--gpus all`, or `--device nvidia.com/gpu=all` for Podman. Your own `--gpus`, `--runtime nvidia` or GPU `--device` replaces that.
@@ -175,8 +175,10 @@ An image: |
 
   ### Limits of images
 
-  An image excludes `cluster.python_version`, `cluster.ray_version` and `supervisor install --on head`. Rootless Docker is refused, and so are
-  run options that set the container's name, user, namespaces, ports, entry point or lifetime.
+  These are refused with an image:
+
+  - `cluster.python_version`, `cluster.ray_version`, `supervisor install --on head` and rootless Docker;
+  - run options that set the container's name, user, namespaces, ports, entry point or lifetime.
 
   Before you run suites on [your machines](labs.md#existing-machines), pull the image there, or its size counts as left behind by a test.
 
