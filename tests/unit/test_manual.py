@@ -267,7 +267,9 @@ def variables_listed() -> set[str]:
 
 def test_every_environment_variable_is_listed():
     missing = variables_read() - variables_listed()
-    assert not missing, f"add {sorted(missing)} to docs/details/commands.yaml, or those of make to docs/running-tests.md"
+    assert not missing, (
+        f"add {sorted(missing)} to docs/details/commands.yaml, or those of make to docs/running-tests.md"
+    )
 
 
 def test_every_listed_environment_variable_exists():
