@@ -20,7 +20,14 @@ from sage_lab.faults import Origin
 from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
 from sage_results.recording.row_result import RowResult, write_rows
 from sage_results.recording.rows import add_row_labels, format_row_label
-from sage_results.recording.verdict import DeadlineError, InconclusiveError, InfraError, Outcome, determine_test_outcome
+from sage_results.recording.verdict import (
+    SUITE_MISTAKE_PATTERN,
+    DeadlineError,
+    InconclusiveError,
+    InfraError,
+    Outcome,
+    determine_test_outcome,
+)
 from SageLibrary.listeners.account import AccountListener
 from SageLibrary.listeners.operations import OperationVerifier
 from SageLibrary.tags import CHECK_TAG, INJECTS_FAULT_TAG, OPERATION_TAG
@@ -28,6 +35,7 @@ from SageLibrary.tags import CHECK_TAG, INJECTS_FAULT_TAG, OPERATION_TAG
 if TYPE_CHECKING:
     from sage_apps.session import ApplicationSession
 
+SKIPPED_FAILURE_PATTERN = re.compile(r"Failed test skipped using .*?\n\nOriginal failure:\n(.*)", re.DOTALL)
 ROBOT_TIMEOUT_MESSAGE_PATTERN = re.compile(
     r"(Setup failed:\s*)?"
     r"((Test|Keyword) timeout .* exceeded\.|Keyword '.*' failed after retrying for \d.*(\n.+)*)"
@@ -98,6 +106,7 @@ class VerdictListener:
         """
         if BuiltIn().dry_run_active:
             return
+        _restore_failure_unless_known_bug(result)
         has_lab = self._began_with_lab and self._context.has_lab
         try:
             rows = self._context.rows.pop_finished()
@@ -144,6 +153,14 @@ class VerdictListener:
             )
             test_failure = error_type(f"{prefix}: {'; '.join(map(str, leaks))}")
         _mark_test_failed(result, test_failure)
+
+
+def _restore_failure_unless_known_bug(result: result.TestCase) -> None:
+    """Fail a test that ``robot:skip-on-failure`` has skipped, unless its failure says something about the cluster."""
+    if result.skipped and (match := SKIPPED_FAILURE_PATTERN.fullmatch(result.message)):
+        failure = match[1]
+        if determine_test_outcome("FAIL", failure) is not Outcome.FAILED or SUITE_MISTAKE_PATTERN.match(failure):
+            result.status, result.message = "FAIL", failure
 
 
 def _label_failed_rows(test: running.TestCase, result: result.TestCase) -> None:

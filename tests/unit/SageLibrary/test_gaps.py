@@ -44,6 +44,7 @@ PARALLEL = "Workers Should Have Started In Parallel"
 BACKGROUND = "Start Background Operation    start; "
 ENDED = "Wait Until Keyword Succeeds    1 min    0.1 s    Background Operations Should Have Exited"
 KILL = "Kill Background Operations"
+KNOWN_BUG = "[Tags]    robot:skip-on-failure; "
 CASES = {
     "Undeclared": (PANIC, INCONCLUSIVE, "=uml or vagrant; to accept the gap, give the test the tag 'may-skip:kernel-p"),
     "By Fault": (f"[Tags]    May-Skip:Kernel Panic; {PANIC}", SKIPPED, "cannot do 'kernel panic'"),
@@ -55,6 +56,11 @@ CASES = {
     "Written": ("Skip    later", SKIPPED, "later"),
     "Written With A Slip": ("Skip    later; Should Be True    1    == 2", SKIPPED, "later"),
     "Written Condition": ("Skip Unless The Lab Has Enough Workers    1", SKIPPED, "no worker-1"),
+    "Known Bug": (f"{KNOWN_BUG}Fail    seen", SKIPPED, "seen"),
+    "Known Bug With A Gap": (KNOWN_BUG + PANIC, INCONCLUSIVE, "cannot do 'kernel panic'"),
+    "Known Bug On A Broken Lab": (f"{KNOWN_BUG}Fail    InfraError: no disk", Outcome.INFRA, "no disk"),
+    "Known Bug In A Broken Setup": (f"{KNOWN_BUG}[Setup]    Fail    InfraError: gone; {CHECK}", Outcome.INFRA, "gone"),
+    "Known Bug With A Typo": (f"{KNOWN_BUG}Strat Workers", FAILED, "No keyword with name"),
     "Lost Row": (TABLE + PANIC, INCONCLUSIVE, "kernel panic, head: InconclusiveError"),
     "Declared Row": (f"[Tags]    may-skip:reset; {TABLE}{RESET}; Skip    later", PASSED, ""),
     "Row And Failure": (f"{TABLE}{PANIC}; Fail    seen", FAILED, "seen"),
