@@ -1,4 +1,16 @@
-"""Try the newest Ray on the nodes if it is beyond the bound of pyproject.toml. The last line says what happened."""
+"""Try the newest Ray on the nodes if it is beyond the bound of pyproject.toml. The last line says what happened.
+
+To admit the release:
+
+1. Raise the bound in `pyproject.toml`, run `make constraints`, and add the release to `RAY_RELEASES` in
+   `scripts/tiers/contents.py`.
+2. If Ray still writes its agents' port files in the same way, raise `WORKAROUND_MAX_RAY_VERSION` in
+   `on_node/starting/agent_ports.py`.
+3. Run `make nightly SHARD=all`; `test_forked_start.py` compares a forked start with a plain one. Delete `results/box`
+   first, because the box has the earlier Ray.
+4. Update the range in both READMEs and the support matrix of docs/install.md. Put changed defaults of Ray into the
+   upgrade steps.
+"""
 
 from __future__ import annotations
 

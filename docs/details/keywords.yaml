@@ -11,12 +11,8 @@ Fault Should Be Repaired: |
 Start Workload: |
   At the end, a workload continues until 2 s have passed without a late answer, for at most 60 s, so that a last stall is measured in full.
 
-  To run a workload around your own steps:
-
-  1. Before them, call `Start Workload    tasks`, or `Start Workload    web service`.
-  2. After them, call `Heal Every Fault`, because a node that is off or frozen cannot report its executions.
-  3. Check with `Workload Should Keep Its Promises    lose nothing`, or `Workload Should Keep Its Promises    answer at least 99.9 %    stall at most 3 s`.
-  4. Put `Stop Workload` in the teardown.
+  Call `Heal Every Fault` before `Workload Should Keep Its Promises`, because a node that is off or frozen cannot report its executions.
+  Put `Stop Workload` in the teardown.
 
   A new workload is a file in `resources/workloads/`. It sets the interval between requests, answers one request, and declares the expected
   result with `request.ask`:
@@ -72,11 +68,8 @@ Job Should Survive: |
   Parquet, CSV and JSON Lines files are compared by rows, other text by lines, and other formats and files beyond 50 MB byte by byte. Order
   counts in a single file, but not in the files of a pattern (`out/*.csv`).
 
-  Ray remembers the last 100,000 tasks, but not their arguments. Only a result shows that the right call was repeated.
-
-  A caller reports its calls to Ray at intervals, and a killed actor drops its last report. A job therefore runs with
-  `RAY_task_events_report_interval_ms=100`, and its driver waits 0.3 s before `ray.kill` and before it ends. An actor that is killed by
-  another actor or a task can still lose its last 0.1 s, so a failed call of an actor's needs a result check.
+  Ray remembers the last 100,000 tasks, but not their arguments. Only a result shows that the right call was repeated. The job runs with
+  `RAY_task_events_report_interval_ms=100`, so a killed actor can lose its last 0.1 s of calls, so a failed call that an actor made needs a result check.
 
   A row can add [promises](#promises); `finish within 60 s` replaces the default wait. `same output` compares the driver's standard
   output, without the lines that Ray forwards from tasks and actors.
@@ -95,11 +88,7 @@ Job Should Survive: |
   | begins from zero, before its first checkpoint | passes if you chose the moment; otherwise it is inconclusive, unless another trial resumed |
   | reports nothing that shows where it is | is inconclusive, unless another trial resumed |
 
-  A step is one call of `report()`, as recorded in Train's worker logs or Tune's `result.json`. Work since the last report is not counted, and
-  the seconds are estimated from the pace without faults. The position comes from a rising metric with `epoch`, `step`, `iter`, `batch` or
-  `round` in its name. Without one, it comes from metrics that recur exactly, or from the number of remaining reports. On Ray 2.49, Train V2
-  logs only checkpoints, so those are counted.
-
+  A step is one call of `report()`. The position comes from a rising metric with `epoch`, `step`, `iter`, `batch` or `round` in its name.
   If the job reports only one progress metric, we cannot tell a skipped epoch from a lost `report()` call. A job that starts over under a new
   run name counts as new training, not as a restart.
 
@@ -121,11 +110,6 @@ Job Should Survive: |
   |---|---|---|
   | `actor killed` | one actor or replica, and nothing else on its node | the application restarts it, replaces it or does without it |
   | `child processes killed` | every process below one actor or replica, such as a model's engine | the application notices, as by a `check_health` that raises |
-
-  ```console
-  sage-test try app.py --fault 'child processes killed'
-  sage-test try app.py --fault 'actor killed' --target 'the node of actor Store'
-  ```
 
   The targets `the node of actor Store` and `a node with a replica of Model` choose the actor too. With another target, name it in
   `actor=Store`, or the node's oldest is hit. `each component` takes the actor classes and deployments in turn. A row that finds nothing to
@@ -153,7 +137,7 @@ Job Should Survive: |
   | | a single replica | it can pass if another node has room, and its successor starts within the promised stall |
   | `lost for good` | a service | its replicas may not fit, so only `replicas return within` requires their return |
   | | a job | it gets 3 more minutes |
-  | | a standard workload | it ends after `LASTING`, which should exceed the minute that Ray needs to give a node up |
+  | | a standard workload | it ends after `LASTING`, which should exceed [Ray's wait for a node](measurements.md#when-ray-gives-a-node-up) |
   | `head lost` | `recovery.keep_workers` | the service outlives its head |
   | | no `recovery.keep_workers` | all workers restart, and the service is deployed again, as KubeRay or `work.serve` would. The outage counts against its promises |
   | | a job | it cannot be tested, because its driver runs on the head |
@@ -330,8 +314,8 @@ Service Should Survive: |
   overdue only beyond the range of this baseline, or when seven expected answers in a row have not come.
 
   A lost replica cuts its open answers, which are a large share of a short row. The traffic therefore goes on while it can still reach
-  `answer at least`: for 95 %, up to 20 times the mean answer, and at most 5 minutes. That makes up only for cut answers:
-  refused requests count against the traffic until the recovery, as with short answers. Promise `lose nothing` if no answer may be cut.
+  `answer at least`: for 95 %, up to 20 times the mean answer, and at most 5 minutes. Extra traffic offsets interrupted
+  answers. Refused requests still count. Promise `lose nothing` if no answer may be cut.
 
   - Without streaming, a freeze that is shorter than the answers can pass at a low rate: seven answers take 7 s at one request a second.
 
@@ -363,7 +347,7 @@ Start Dependency: |
 Soak: |
   The soak takes a sample after each recovery. It discards the first quarter and fits a Theil-Sen slope; fewer than six samples, or
   faults with an effect, are inconclusive. Over the run, threads, descriptors and connections may grow by 2, and memory by 8 MiB or 10 %, whichever is more.
-  `libraries/SageLibrary/selftest/stress/sampling.py` also limits the nodes' processes, files and logs.
+  The nodes' processes, files and logs are limited too.
 
 Stress: |
   Random operations include invalid ones, and run without a supervisor. After concurrent calls, the cluster must match the successful

@@ -1,4 +1,11 @@
-"""Keeps the declared Serve applications on one release while the nodes run several."""
+"""Keeps the declared Serve applications on one release while the nodes run several.
+
+Serve keeps an application's pickled classes, but a replica imports all other modules from its raylet's release. So
+while the nodes differ, declared applications are *pinned*: their runtime environment puts one release first on
+`PYTHONPATH`, through a link that has the same name on every node. To Serve a new pin is a new version, which it rolls
+out itself. A builder around the application's own (`on_node/deploy/pins.py`) pins the deployments that have their own
+runtime environment.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Keeps Serve's applications up during a rolling restart, and moves the declared ones to the deployed release."""
+"""Keeps Serve's applications up during a rolling restart, and moves the declared ones to the deployed release.
+
+A pin is recorded only once its replicas run, so a repair of the head restores a release that is known to work. Until a
+roll ends, the record also has the replicas to wait for.
+"""
 
 from __future__ import annotations
 
