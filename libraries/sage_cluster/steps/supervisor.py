@@ -55,7 +55,7 @@ def stop_non_systemd_supervisor(context: ClusterContext) -> OperationResult:
 def update_supervisor_on_head(context: ClusterContext, removed_workers: Sequence[RayNode] = ()) -> OperationResult:
     """Send the current configuration to the supervisor service on the head, if that service is installed.
 
-    The service's SSH key is also revoked on ``removed_workers``.
+    The service's SSH key is also revoked on ``removed_workers``. A NodeError or SshError becomes the result's error.
     """
 
     def update_head_service() -> None:

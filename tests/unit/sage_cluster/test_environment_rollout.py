@@ -75,11 +75,11 @@ def test_a_failed_upgrade_is_undone_and_not_passed_on(nodes, cluster, node):
 
 
 def test_an_upgrade_that_was_interrupted_after_its_switch_is_still_undone(nodes, cluster, monkeypatch):
-    def interrupt(**_):
+    def interrupt(*_, **__):
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
-        patch.setattr(cluster, "_start_nodes_jobs_and_apps", interrupt)
+        patch.setattr("sage_cluster.environment_rollout.start_cluster", interrupt)
         with pytest.raises(KeyboardInterrupt):
             cluster.restart_cluster()
     nodes.failing = {("head", "2.61")}
