@@ -67,4 +67,5 @@ class ProgressFileListener:
             write_json_atomically(
                 self._context.lab.directory / PROGRESS_FILE_NAME,
                 {**self._progress, "states": self._context.timeline.get_latest_states()},
+                durable=False,
             )

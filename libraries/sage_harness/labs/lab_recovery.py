@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import fcntl
 import shutil
+import stat
 from contextlib import closing, suppress
 from pathlib import Path
 
 from robot.api import logger
 
+from sage_cli.atomic_file import replace_file
 from sage_cluster import ClusterManager, ConfigManager, SageError
 from sage_lab import Lab, LabError
 from sage_lab.expiry import cancel_expiry
@@ -33,7 +35,7 @@ class ConfigBackup:
         self._config_at_start = config_path.read_bytes()
         self._path = config_path.with_name(BACKUP_FILE_NAME)
         if not self._path.exists():
-            Path(shutil.copy(config_path, self._path.with_suffix(".new"))).replace(self._path)
+            replace_file(self._path, self._config_at_start, mode=stat.S_IMODE(config_path.stat().st_mode))
         self._file = self._path.open("r+b")
         fcntl.flock(self._file, fcntl.LOCK_SH)
 
