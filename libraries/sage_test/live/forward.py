@@ -8,11 +8,13 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 
+from sage_test.live.own_user import OwnUserServer
+
 CONNECT_TIMEOUT_SECONDS = 3.0
 CHUNK_BYTES = 65536
 
 
-class PortForwarder(socketserver.ThreadingTCPServer):
+class PortForwarder(OwnUserServer, socketserver.ThreadingTCPServer):
     """A TCP proxy on ``127.0.0.1`` that forwards each connection to a socket opened by ``connect_upstream``.
 
     If ``port`` is 0, a free port is chosen. The property `port` returns the port in use.

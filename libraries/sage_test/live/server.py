@@ -19,6 +19,7 @@ from sage_harness.observers.dashboard import connect_to_dashboard
 from sage_lab import Lab, LabError
 from sage_results.report.frame import render_template
 from sage_test.live.forward import CONNECT_TIMEOUT_SECONDS, PortForwarder
+from sage_test.live.own_user import OwnUserServer
 from sage_test.live.snapshot import LabStatusCollector
 
 CONTENT_SECURITY_POLICY = (
@@ -29,7 +30,7 @@ DEFAULT_RAY_DASHBOARD_PORT = 8265
 """Ray's default dashboard port. If this port is in use locally, the dashboard is forwarded from any free port."""
 
 
-class StatusPageServer(ThreadingHTTPServer):
+class StatusPageServer(OwnUserServer, ThreadingHTTPServer):
     """An HTTP server for the live status page (``/``) and its data (``/state.json``).
 
     If ``port`` is 0, a free port is chosen. The property `url` returns the resulting address.

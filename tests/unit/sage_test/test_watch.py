@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import Mock
 from urllib.parse import urlsplit
 
 import psutil
@@ -223,3 +224,48 @@ def test_the_page_is_accessible_and_fits(server: StatusPageServer, screen: str, 
         page.get_by_text("Failure: test 2 of 9").wait_for()
         assert inaccessible(page) == []
         assert too_wide(page) <= 0
+
+
+@pytest.fixture
+def other_users_socket(monkeypatch):
+    monkeypatch.delenv("SUDO_UID", raising=False)
+    own_uid = os.geteuid()
+    if own_uid:
+        monkeypatch.setattr(os, "getuid", lambda: own_uid + 1)
+    os.seteuid(own_uid or 65534)
+    try:
+        client = socket.socket()
+    finally:
+        os.seteuid(own_uid)
+    with client:
+        client.settimeout(30)
+        yield client, own_uid or 65534
+
+
+@pytest.mark.parametrize("is_sudo_user", [False, True])
+def test_only_the_user_who_watches_reaches_rays_dashboard(other_users_socket, monkeypatch, is_sudo_user):
+    client, uid = other_users_socket
+    if is_sudo_user:
+        monkeypatch.setenv("SUDO_UID", str(uid))
+    with PortForwarder(0, connect := Mock(side_effect=ConnectionRefusedError)) as forward:
+        forward.start()
+        client.connect(("127.0.0.1", forward.port))
+        answer = client.recv(200)
+        forward.shutdown()
+    assert (connect.called, b" 403 " in answer) == (is_sudo_user, not is_sudo_user)
+
+
+def test_a_request_whose_sender_has_gone_does_not_count_as_roots(other_users_socket):
+    client, _ = other_users_socket
+    with PortForwarder(0, Mock()) as forward:
+        client.connect(("127.0.0.1", forward.port))
+        client.close()
+        request, address = forward.get_request()
+        with request:
+            assert not forward.verify_request(request, address)
+
+
+def test_another_user_does_not_get_the_page(other_users_socket, server):
+    client, _ = other_users_socket
+    client.connect(server.server_address)
+    assert b" 403 " in client.recv(200)
