@@ -45,7 +45,7 @@ class ClusterKeywords(Component):
         Some cluster managers restart a running cluster when asked to start it. The start is therefore skipped if the
         cluster is already healthy and has no supervisor.
 
-        | Given The Cluster Is Running |
+        | The Cluster Is Running |
         """
         ensure_cluster_running(self.context)
 
@@ -56,7 +56,7 @@ class ClusterKeywords(Component):
         An external cluster manager, such as ``ray up``, might leave behind processes or files that break later tests.
         When such a manager is under test, ``sage-cluster`` is used to stop the cluster.
 
-        | Given The Cluster Is Stopped |
+        | The Cluster Is Stopped |
         """
         cluster = self.context.cluster
         result = self.store_result(
