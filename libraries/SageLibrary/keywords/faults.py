@@ -17,6 +17,7 @@ from sage_harness.context import Context
 from sage_harness.gaps import SUPERVISOR_GAP, GapError
 from sage_harness.not_checked import record_not_checked
 from sage_harness.steps.causes import assert_causes_fit_faults
+from sage_harness.steps.fault_expiry import FaultExpiryCheck
 from sage_harness.steps.faults import (
     inject_and_heal,
     inject_in_turn,
@@ -98,6 +99,7 @@ class FaultKeywords(Component):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self._last_test_with_task_check: list[str] = []
+        self._expiry_check = FaultExpiryCheck(context)
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_real_fault_arguments)
@@ -332,13 +334,14 @@ class FaultKeywords(Component):
         """Injects a fault and verifies that it took effect.
 
         The fault stays active until `Heal Every Fault` is called, but for five minutes at most; longer on a slow lab.
+        A test that outlasts its fault is inconclusive.
 
         Fails if no node matches ``target``. The test is inconclusive if the fault has no effect, or if the lab
         does not support it. ``sage-lab vocabulary fault`` lists the faults and their ``options``.
 
         | Inject Fault | lossy | worker-1 | percent=30 |
         """
-        inject_in_turn(self.context, Faults(kind), target, ZERO_DURATION, options)
+        self._expiry_check.track(inject_in_turn(self.context, Faults(kind), target, ZERO_DURATION, options))
 
     @keyword
     def heal_every_fault(self) -> None:
@@ -349,6 +352,7 @@ class FaultKeywords(Component):
 
         | Heal Every Fault |
         """
+        self._expiry_check.finish()
         for fault in heal_all(self.context.lab):
             logger.info(f"healed: {fault.kind.value} on {', '.join(fault.targets)}")
         restore_after_healing(self.context)

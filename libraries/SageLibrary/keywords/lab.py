@@ -94,10 +94,8 @@ class LabKeywords(ApplicationComponent):
                 lab_choice.require_root(lab, owns_lab=self.context.owns_lab)
             # Existing machines may not allow random ports.
             default_config_seed = NO_RANDOMIZATION_SEED if uses_existing_machines else ""
-            config_seed, warm = (
-                str(BuiltIn().get_variable_value("${CONFIGURATION}", default_config_seed)),
-                self.session.warm,
-            )
+            config_seed = str(BuiltIn().get_variable_value("${CONFIGURATION}", default_config_seed))
+            warm = self.session.warm
             self.context.attach_lab(
                 lab,
                 config_seed or (warm.record.seed if warm else ""),

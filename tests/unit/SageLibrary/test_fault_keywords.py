@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import time
 from datetime import timedelta
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from robot.api import SkipExecution
@@ -11,8 +13,10 @@ from robot.api import SkipExecution
 from sage_harness.context import Context
 from sage_harness.vocabulary.target import Target
 from sage_lab.faults import FaultKind
+from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.keywords import faults
 from SageLibrary.keywords.faults import FaultKeywords
+from SageLibrary.listeners.account import AccountListener
 
 
 @pytest.mark.parametrize(("said", "lasted"), [(1, 3.5), (5, 5)])
@@ -67,3 +71,23 @@ def test_restarted_nodes_get_a_task_in_each_row_or_on_slow_labs_in_each_table(
         variables["${TEST NAME}"] = table
         keywords.fault_should_be_repaired(FaultKind.FROZEN, Target("the head"))
     assert checked == [{"head", "worker-1"}] * checks
+
+
+@pytest.mark.parametrize("is_healed", [True, False])
+@pytest.mark.parametrize(
+    ("kind", "age", "has_ended"), [("power cut", 301, True), ("power cut", 200, False), ("raylet killed", 301, False)]
+)
+def test_a_test_that_outlasts_its_fault_does_not_pass(monkeypatch, kind, age, has_ended, is_healed):
+    fault = Mock(kind=FaultKind(kind), targets=("head",), injected_at={"head": time.monotonic() - age})
+    fault.record.lease = 300.0
+    monkeypatch.setattr(faults, "inject_in_turn", lambda *_: [fault])
+    monkeypatch.setattr(faults, "heal_all", lambda _: [])
+    context = Context()
+    context._lab = Mock()
+    keywords = FaultKeywords(context)
+    keywords.inject_fault(kind, Target("the head"))
+    if is_healed:
+        keywords.heal_every_fault()
+        fault.injected_at["head"] -= 1000  # time after the healing does not count
+    problems = AccountListener(context).pop_problems(Mock(passed=True, failed=False))
+    assert [(type(one), "ended by itself" in str(one)) for one in problems] == [(InconclusiveError, True)] * has_ended

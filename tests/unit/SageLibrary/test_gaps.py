@@ -10,6 +10,7 @@ from tests.support.robot_runs import run_module
 pytestmark = pytest.mark.slow
 
 MANAGERS = """
+import time
 from unittest.mock import MagicMock, patch
 from robot.libraries.BuiltIn import BuiltIn
 from sage_cluster import OperationResult
@@ -32,6 +33,7 @@ def play_a_small_lab():
         skip_unless_fault_supported(context, kind)
         if kind == "reboot":  # a keyword that runs an operation beside its own work
             store_result(context, OperationResult("restart", error="worker-1 is gone"))
+        return MagicMock(kind=kind, injected_at={"head": time.monotonic()}, record=MagicMock(lease=300.0))
 
     patch("sage_harness.steps.faults.notify_observers_and_inject", inject).start()
 """
