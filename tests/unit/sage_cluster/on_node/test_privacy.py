@@ -16,6 +16,7 @@ from sage_cluster.on_node.starting.preflight import create_temp_dir
 from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_cluster.on_node.system.login_shell import login_environ
 from sage_cluster.on_node.watching.health_check import run_health_check
+from sage_lab.providers.static.own_directories import make_own_settings
 
 AWKWARD = """marked 'it' "is" $HOME \\ !"""
 
@@ -57,6 +58,11 @@ def test_only_default_directories_are_private():
         *[["temp_dir", "head_temp_dir", "log_dir"]] * 2,
         ["head_temp_dir"],
     ]
+
+
+def test_the_directories_of_a_lab_on_shared_machines_are_private(tmp_path):
+    config = Config.model_validate({"head": {"host": "head", **make_own_settings(tmp_path)}})
+    assert get_head_node(config).spec["private_dirs"] == ["temp_dir", "head_temp_dir", "log_dir"]
 
 
 @pytest.mark.parametrize("before", ["nothing", "directory", "cleaned", "link deleted"])
