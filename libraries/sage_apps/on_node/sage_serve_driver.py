@@ -32,6 +32,13 @@ WAIT_FOR_NEXT_DEPLOY_SECONDS = 3.0
 """How long to wait for another ``serve.run`` call before assuming that a script has finished deploying."""
 DRIVER_DIRECTORY = Path(__file__).absolute().parent
 ADVISED_SETTINGS = ("max_replicas_per_node", "health_check_period_s", "health_check_timeout_s")
+ALL_ADDRESSES = "0.0.0.0"  # noqa: S104 - inside a lab, or at the service's own request
+OPEN_NETWORK_VARIABLE = "SAGE_OPEN_NETWORK"
+"""Set on existing machines, whose network is not isolated."""
+OPEN_PROXIES_REFUSAL = (
+    "on existing machines, the test would open the service to their whole network; use a lab that is isolated, "
+    f"or allow that with the host {ALL_ADDRESSES} in the http_options of a Serve config or of serve.start"
+)
 SERVE_KEPT_STATUS = 75
 """The exit status that says that Serve still runs, and has no application."""
 
@@ -201,8 +208,11 @@ class ServeRunner:
         http_options: Any = None,  # noqa: ANN401
         **options: object,
     ) -> None:
+        is_open = self._is_started or dict(http_options or {}).get("host") == ALL_ADDRESSES
+        if os.environ.get(OPEN_NETWORK_VARIABLE) and not is_open:
+            raise ValueError(OPEN_PROXIES_REFUSAL)
         self._is_started = True
-        http_options = {**dict(http_options or {}), "host": "0.0.0.0"}  # noqa: S104 - inside the lab
+        http_options = {**dict(http_options or {}), "host": ALL_ADDRESSES}
         self._original_serve_start(proxy_location=proxy_location, http_options=http_options, **options)
 
     def _call_serve_run_without_blocking(self, original_run: Any, *arguments: object, **options: object) -> object:  # noqa: ANN401

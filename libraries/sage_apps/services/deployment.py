@@ -21,7 +21,7 @@ from sage_apps.observers.components import (
 )
 from sage_apps.observers.job_output import find_forwarded_exception
 from sage_apps.observers.shortage import describe_persistent_resource_shortage
-from sage_apps.on_node.sage_serve_driver import SERVE_KEPT_STATUS
+from sage_apps.on_node.sage_serve_driver import OPEN_NETWORK_VARIABLE, SERVE_KEPT_STATUS
 from sage_apps.services.access_log import strip_successful_requests
 from sage_apps.services.balancer import Balancer
 from sage_apps.services.request_mix import RequestMix
@@ -95,6 +95,9 @@ class ServiceDeployment:
         """Deploy the service, and wait for its first correct response. Raises ApplicationError if it fails."""
         self._session, self._context = session, session.context
         self._service, self._request_mix = service, request_mix
+        self._is_network_open = self._context.lab.provider == "static"
+        if self._is_network_open:
+            service.refuse_opening_proxies()
         self._deploy_timeout_seconds = scale_seconds(timeout)
         needs_shared_directory = SHARED_DIR_ENV_VAR in " ".join(service.sources.environment.values())
         self.staged_application = StagedApplication(
@@ -270,7 +273,7 @@ class ServiceDeployment:
         self._driver = staged.start_command_on_head(
             f"python -m {SERVE_DRIVER_PATH.stem} {arguments}",
             [SERVE_DRIVER_PATH],
-            {"SAGE_SERVE_CONFIG": config},
+            {"SAGE_SERVE_CONFIG": config, OPEN_NETWORK_VARIABLE: "yes" * self._is_network_open},
             is_resumed=is_resumed,
         )
         self._driver_progress = ProgramProgress(is_running=True, output="", errors="")

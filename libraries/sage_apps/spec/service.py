@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Self
 
+from sage_apps.on_node.sage_serve_driver import ALL_ADDRESSES, OPEN_PROXIES_REFUSAL
 from sage_apps.spec.job import Job
 from sage_apps.spec.kuberay.documents import RAY_JOB
 from sage_apps.spec.kuberay.manifest import Manifest, read_manifest
@@ -143,6 +144,11 @@ class Service:
     def port(self) -> int:
         return int((self.config.get("http_options") or {}).get("port", DEFAULT_PORT))
 
+    def refuse_opening_proxies(self) -> None:
+        """Raise ValueError unless the config puts its proxies on all addresses. A program's driver checks its own."""
+        if not self.program and (self.config.get("http_options") or {}).get("host") != ALL_ADDRESSES:
+            raise ValueError(f"{self.name} was not deployed: {OPEN_PROXIES_REFUSAL}")
+
     def build_serve_config(
         self, working_dir: str, environment: Mapping[str, str], python_command: str = ""
     ) -> dict[str, Any]:
@@ -152,7 +158,7 @@ class Service:
         so that other machines can reach them. ``python_command`` starts the replicas' processes, if it is given.
         """
         config = copy.deepcopy(dict(self.config))
-        config["http_options"] = {**(config.get("http_options") or {}), "host": "0.0.0.0"}  # noqa: S104 - Serve's default
+        config["http_options"] = {**(config.get("http_options") or {}), "host": ALL_ADDRESSES}
         for application in config["applications"]:
             runtime_env = application.get("runtime_env") or {}
             merged_env_vars = {**(runtime_env.get("env_vars") or {}), **environment}

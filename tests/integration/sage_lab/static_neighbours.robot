@@ -17,6 +17,20 @@ Dependencies Require A Password That The Application Has
     Run On Node    worker-1    psql -w -h new-worker -U postgres -l 2>&1 | grep 'no password supplied'
     Submit Job    python job.py    working_dir=${CURDIR}/static_job    expect=PONG
 
+Other Users Cannot Enter The Directories Of The Lab
+    ${temp_dir}=    Get Setting    worker.temp_dir
+    ${log_dir}=    Get Setting    worker.log_dir
+    Run On Node    worker-1    test -r ${temp_dir}/session_latest/logs/raylet.out    user=sage
+    Run On Node    worker-1    runuser -u nobody -- test ! -e ${temp_dir}/session_latest
+    Run On Node    worker-1    stat -c %a ${log_dir} | grep -x 700    user=sage
+
+Service Is Open To The Network Only At Its Own Request
+    Run Keyword And Expect Error    *would open the service to their whole network*
+    ...    Serve Application    ${CURDIR}/../../../resources/applications/shop/serve.yaml
+    Run Keyword And Expect Error    *would open the service to their whole network*
+    ...    Serve Application    service.py 127.0.0.1    working_dir=${CURDIR}/static_service
+    Serve Application    service.py 0.0.0.0    working_dir=${CURDIR}/static_service    expect=hello
+
 Faults Hit The Ray Of The Lab
     [Template]    Fault Should Be Repaired
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED

@@ -332,9 +332,9 @@ def test_a_lab_hits_its_own_ray_and_spares_its_neighbours(machines, inventory, n
         suite = Path(__file__).with_name("static_neighbours.robot")
         robot = [str(BIN / "robot"), "--outputdir", str(tmp_path), "--variable", "WORKER_COUNT:1", str(suite)]
         output = inside(
-            machines, "env", "-u", "SAGE_CONFIG", "-u", "SAGE_LAB_PROVIDER", f"SAGE_LAB={name}", *robot, timeout=400
+            machines, "env", "-u", "SAGE_CONFIG", "-u", "SAGE_LAB_PROVIDER", f"SAGE_LAB={name}", *robot, timeout=600
         )
-        assert "6 tests, 3 passed, 0 failed, 3 skipped" in output
+        assert "8 tests, 5 passed, 0 failed, 3 skipped" in output
         assert len(set(shell(f"ps -p {neighbours} -o pid=,state= | grep -v '[TZ]'").splitlines())) == 2
         assert shell(f"cat {files}; test -S /tmp/ray/session_latest/sockets/raylet") == "weights\n" * 3
     finally:

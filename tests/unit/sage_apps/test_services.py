@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from contextlib import nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -253,3 +254,12 @@ def test_a_script_and_a_module_that_connects_run_in_the_driver(project):
         "shop.main.app",
         "main.py -v",
     ]
+
+
+@pytest.mark.parametrize("options", ["", "http_options: {host: 127.0.0.1}", "http_options: {host: 0.0.0.0}"])
+def test_only_a_config_that_says_so_opens_its_proxies_on_existing_machines(tmp_path, options):
+    (tmp_path / "main.py").write_text("app = None\n")
+    (tmp_path / "serve.yaml").write_text(f"{options}\napplications: [{{name: one, import_path: 'main:app'}}]\n")
+    service = Service.from_arguments(str(tmp_path / "serve.yaml"))
+    with nullcontext() if "0.0.0.0" in options else pytest.raises(ValueError, match="their whole network"):
+        service.refuse_opening_proxies()
