@@ -9,7 +9,7 @@ from sage_apps.judge.history import History, WriteRecord
 
 LOSE_NO_WRITE_PHRASE, DUPLICATE_NO_WRITE_PHRASE = "lose no write", "duplicate no write"
 SHOW_NO_DUPLICATE_PHRASE = "show no duplicate"
-"""Like ``duplicate no write``, but it also holds if the read cannot show duplicates."""
+"""Like ``duplicate no write``, but it is not checked if no read can show duplicates."""
 WRITE_PROMISE_PHRASES = (LOSE_NO_WRITE_PHRASE, DUPLICATE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE)
 DUPLICATE_READ_BACK_ADVICE = "read back a list, or a search for {{unique}}, that has one record per write"
 DOUBT_ADVICE = "if that is harmless, let read_back= return only what the write must store"
@@ -77,6 +77,12 @@ def _find_duplicate_blind_spot(history: History) -> str:
     return blind_spots[0] if blind_spots and all(blind_spots) else ""
 
 
+def describe_unchecked_duplicates(history: History) -> str:
+    """Return why the history's promise ``show no duplicate`` was not checked, or an empty string."""
+    blind_spot = _find_duplicate_blind_spot(history) if SHOW_NO_DUPLICATE_PHRASE in history.promise_phrases else ""
+    return blind_spot and f"duplicated writes, because {blind_spot}; {DUPLICATE_READ_BACK_ADVICE}"
+
+
 def describe_stored_writes(history: History) -> str:
     """Describe the reads that show that no write was lost."""
     if history.keeps_writes_in_replicas:
@@ -86,9 +92,9 @@ def describe_stored_writes(history: History) -> str:
 
 
 def describe_single_copies(history: History) -> str:
-    """Describe the reads that show that no write was duplicated."""
-    if blind_spot := _find_duplicate_blind_spot(history):
-        return f"none seen, and none could be: {blind_spot}"
+    """Describe the reads that show that no write was duplicated. Return an empty string if no read can."""
+    if _find_duplicate_blind_spot(history):
+        return ""
     visible_count = sum(not write.duplicate_blind_spot for write in history.writes)
     unseen_count = len(history.writes) - visible_count
     return f"none of {visible_count} writes stored twice" + f"; {unseen_count} more cannot show it" * bool(unseen_count)

@@ -20,6 +20,7 @@ from sage_apps.judge import history
 from sage_apps.judge.judge import WorkloadEvaluation, evaluate_history
 from sage_apps.judge.promise import Promise
 from sage_apps.judge.promise_results import format_promise_lines
+from sage_apps.judge.writes import describe_unchecked_duplicates
 from sage_apps.session import ApplicationSession
 from sage_apps.workloads.running import RunningWorkloads
 from sage_apps.workloads.starvation import reclassify_starved_workload
@@ -276,6 +277,8 @@ class WorkloadRunner:
         except AssertionError as error:
             reclassified_error = reclassify_starved_workload(error, evaluation, self._context.stall_monitor)
             raise reclassified_error from None
+        if reason := describe_unchecked_duplicates(evaluation.history):
+            record_not_checked(reason)
         if not evaluation.history.http_workload_names:  # a service's summary names them
             for text in evaluation.unchecked:
                 record_not_checked(f"{text}, because the workload recorded nothing about it")

@@ -61,7 +61,7 @@ PROMISE_DESCRIPTIONS = {
     "'replicas return within 60 s'.",
     "lose no write": "Every write that a service acknowledged can be read back afterwards.",
     "duplicate no write": "No write to a service is stored twice, whether it was acknowledged or not.",
-    "show no duplicate": "As 'duplicate no write', but it also holds if the read cannot show duplicates.",
+    "show no duplicate": "As 'duplicate no write', but listed as not checked if no read can show duplicates.",
     SAME_OUTPUT_PHRASE: "A job's driver prints the same lines as without faults.",
     FINISH_WITHIN_PHRASE: "A job takes at most this long, including the fault: 'finish within 60 s'.",
 }

@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 
+from sage_apps.judge.writes import describe_unchecked_duplicates
 from sage_results.recording.verdict import ApplicationError, WrongResultError
 from tests.support.local_service import Shop, run_row
 
@@ -315,11 +316,17 @@ def test_a_service_that_mishandles_writes_does_not_pass(states, shop, arguments,
         (AnswersInLines, [LOSE, DUPLICATE]),
         (CachesAndStores, [LOSE, DUPLICATE]),
         (RefusesDuringOutage, [LOSE, DUPLICATE]),
-        (SaysOnlyWhetherFound, [LOSE, "show no duplicate"]),
     ],
 )
 def test_a_correct_store_passes(states, shop, promises):
     assert states(shop, WRITES, *promises) == {}
+
+
+@pytest.mark.parametrize(("shop", "can_show"), [(Shop, True), (SaysOnlyWhetherFound, False)])
+def test_no_duplicate_is_held_only_by_reads_that_could_show_one(states, shop, can_show):
+    assert states(shop, WRITES, LOSE, "show no duplicate") == {}
+    assert ("show no duplicate" in [result.promise for result in states.evaluation.results]) is can_show
+    assert bool(describe_unchecked_duplicates(states.evaluation.history)) is not can_show
 
 
 def test_writes_are_compared_with_those_of_their_own_data_row(states):
