@@ -19,8 +19,8 @@ from sage_results.recording.about import collect_run_metadata
 from sage_results.recording.files import replace_text
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
 from sage_results.recording.invocation import Invocation
-from sage_results.recording.metadata import LAB_METADATA_KEY, MANAGERS_METADATA_KEY
-from sage_results.recording.requirements import Requirement
+from sage_results.recording.metadata import LAB_METADATA_KEY, MANAGERS_METADATA_KEY, SHARD_METADATA_KEY
+from sage_results.recording.requirements import Requirement, describe_requirements_not_run
 from sage_results.recording.retries import RETRY_SKIP_SUFFIX
 from sage_results.recording.row_result import RowResult
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RecordedTest, Run
@@ -134,6 +134,12 @@ class RunRecorder:
         else:
             self.run.tests.append(test)
         return test
+
+    def describe_requirements_not_run(self, directory: Path, results: Sequence[result.TestCase]) -> str:
+        """Return why this run must not pass although its tests did. A shard or a process of pabot has no reason."""
+        is_part = _find_parallel_run(directory) or (self._root and SHARD_METADATA_KEY in self._root.metadata)
+        run = self._complete_run(results) if self.requirements and not is_part else None
+        return describe_requirements_not_run(run.requirements, run.tests) if run else ""
 
     def write_interim_report(self, directory: Path, results: Sequence[result.TestCase]) -> None:
         """Write the page and data files of a run that has not ended. The history is not changed."""

@@ -14,6 +14,7 @@ from robot.output.listeners import ListenerFacade  # type: ignore[import-untyped
 from sage_harness.context import Context
 from sage_harness.invocation import find_rerun_output
 from sage_results.recording.accounting import (
+    REQUIREMENTS_NAME,
     REST_OF_RUN_NAME,
     ROBOT_ERRORS_NAME,
     add_entry,
@@ -76,6 +77,7 @@ class RunFollower:
             self._open_suites.insert(0, self._open_suites[0].parent)
         self._root = self._open_suites[0]
         self._directory = Context.get_results_directory()
+        self._is_own_rerun = baseline.get_run_directory(self._directory) != self._directory  # which merges its attempts
         self._output_path = _get_path_variable("${OUTPUT FILE}")
         self._partial = PartialOutput(self._output_path) if self._output_path else None
         self._running_test = test
@@ -89,8 +91,7 @@ class RunFollower:
 
     def begin(self) -> None:
         """Replace an earlier run's files before the first setup, so that none is mistaken for this run's."""
-        is_own_rerun = baseline.get_run_directory(self._directory) != self._directory  # which merges its attempts
-        earlier_output = None if is_own_rerun else find_rerun_output()
+        earlier_output = None if self._is_own_rerun else find_rerun_output()
         self._recorder.begin_run(self._root, self._directory, earlier_output.parent if earlier_output else None)
         for path in filter(None, map(_get_path_variable, ("${LOG FILE}", "${REPORT FILE}"))):
             path.unlink(missing_ok=True)
@@ -114,6 +115,7 @@ class RunFollower:
         self._running_test = self._failing_test = None
         self._add_test(result)
         self._plan_test_for_errors()
+        self._plan_test_for_requirements()
         if not TEST_NOT_RUN_PATTERN.match(result.message):  # saving would delay the teardown of a cancelled run
             self._save()
 
@@ -173,6 +175,16 @@ class RunFollower:
         if self._errors:
             self._errors_test = self._errors_test or self._plan.tests.create(ROBOT_ERRORS_NAME)
             self._errors_test.error = describe_robot_errors(self._errors)
+
+    def _plan_test_for_requirements(self) -> None:
+        """After the last test, let a run that has left a requirement open end with a test that fails."""
+        is_last_test = self._recorder.requirements and self._finished_count >= self._plan.test_count
+        if (
+            is_last_test
+            and not self._is_own_rerun
+            and (message := self._recorder.describe_requirements_not_run(self._directory, self._list_results("")))
+        ):
+            self._plan.tests.create(REQUIREMENTS_NAME).error = message
 
     def _save(self) -> None:
         message = self._describe_interruption("was interrupted, or is still running")

@@ -12,7 +12,9 @@ REST_OF_RUN_NAME = "Rest Of The Run"
 """The entry for the tests and teardowns that a broken or unfinished run lacks."""
 ROBOT_ERRORS_NAME = "Errors Outside Tests"
 """The entry for errors after which Robot goes on without a file, a row, a setting or a listener."""
-ENTRY_NAMES = frozenset({REST_OF_RUN_NAME, ROBOT_ERRORS_NAME})
+REQUIREMENTS_NAME = "Requirements Not Run"
+"""The entry for listed requirements that a run without any failure has not shown."""
+ENTRY_NAMES = frozenset({REST_OF_RUN_NAME, ROBOT_ERRORS_NAME, REQUIREMENTS_NAME})
 """The names of the results that stand for no test of a suite."""
 
 

@@ -13,6 +13,7 @@ MANAGERS_METADATA_KEY = "Managers"
 NOT_CHECKED_METADATA_KEY = "Not Checked"
 """The key for the reasons why steps checked nothing, one per line."""
 ROWS_NOT_RUN_METADATA_KEY = "Rows Not Run"
+SHARD_METADATA_KEY = "Shard"
 
 
 def read_not_checked(item: result.TestCase | result.TestSuite) -> tuple[str, ...]:

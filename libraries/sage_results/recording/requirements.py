@@ -10,7 +10,7 @@ from pathlib import PurePath
 from typing import Protocol
 
 from sage_results.recording.selection import Selector
-from sage_results.recording.verdict import Outcome
+from sage_results.recording.verdict import InconclusiveError, Outcome, compute_overall_verdict
 
 
 class RequirementState(StrEnum):
@@ -71,6 +71,19 @@ def answer_requirements(requirements: Sequence[Requirement], tests: Sequence[Res
     """Answer each requirement. It passes only if every entry has a test, and each such test ran whole and passed."""
     selector = Selector((test, test.short_name, test.tags) for test in tests)
     return [_answer(requirement, selector) for requirement in requirements]
+
+
+def describe_requirements_not_run(requirements: Sequence[Requirement], tests: Sequence[Result]) -> str:
+    """Return why a whole run must not pass although its tests did, or an empty string.
+
+    A run with a failure needs no such reason, and a rerun may still complete its requirements.
+    """
+    if not requirements or compute_overall_verdict(test.outcome for test in tests) is not Outcome.PASSED:
+        return ""
+    answers = answer_requirements(requirements, tests)
+    lines = [f"  {one.name}: {one.details}" for one in answers if one.state is RequirementState.NOT_RUN]
+    summary = "not all requirements were run. Run their tests on a lab that can, or take them off the list:"
+    return "\n".join([f"{InconclusiveError.__name__}: {summary}", *lines]) if lines else ""
 
 
 def count_answers(answers: Sequence[RequirementAnswer]) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from xml.parsers import expat
@@ -14,6 +15,7 @@ from robot.result import Result, TestSuite  # type: ignore[import-untyped]  # it
 
 from sage_results.recording.accounting import (
     ENTRY_NAMES,
+    REQUIREMENTS_NAME,
     REST_OF_RUN_NAME,
     ROBOT_ERRORS_NAME,
     add_entry,
@@ -21,7 +23,11 @@ from sage_results.recording.accounting import (
     describe_robot_errors,
     list_robot_errors,
 )
+from sage_results.recording.metadata import SHARD_METADATA_KEY
+from sage_results.recording.requirements import describe_requirements_not_run, merge_requirements
+from sage_results.recording.run import Run
 from sage_results.report.partial import get_partial_path
+from sage_results.report.summary import FinishedTest
 
 OUTPUT_FILE_NAME, PARALLEL_RESULTS_NAME = "output.xml", "pabot_results"
 
@@ -55,7 +61,21 @@ def read_robot_output(output_path: Path) -> Result:
             _add_broken_processes(results, output_path.parent)
     if errors := list_robot_errors(results):
         add_entry(results.suite, ROBOT_ERRORS_NAME, describe_robot_errors(errors))
+    if not results.generated_by_robot and SHARD_METADATA_KEY not in results.suite.metadata:
+        add_requirements_not_run(results, list_process_directories(output_path.parent))
     return results
+
+
+def add_requirements_not_run(results: Result, part_directories: Iterable[Path]) -> None:
+    """Add an entry to merged results if they leave a requirement of their parts open. No part can tell that alone."""
+    lists = []
+    for directory in part_directories:
+        with suppress(ValueError):  # a part whose suites do not import the library saves no run
+            lists.append(Run.read(directory).requirements)
+    if requirements := merge_requirements(lists):
+        tests = [FinishedTest.from_robot_test(test) for test in results.suite.all_tests]
+        if message := describe_requirements_not_run(requirements, tests):
+            add_entry(results.suite, REQUIREMENTS_NAME, message)
 
 
 def list_process_directories(directory: Path) -> list[Path]:

@@ -42,6 +42,7 @@ from sage_results.report.merged import write_report_with_reruns
 from sage_results.report.outputs import (
     OUTPUT_FILE_NAME,
     PARALLEL_RESULTS_NAME,
+    add_requirements_not_run,
     is_output_complete,
     list_process_directories,
     read_robot_output,
@@ -186,7 +187,9 @@ def read_earlier_options(directory: Path) -> list[str]:
     return [word for option in options if not option[1].endswith(MASK) for word in option]
 
 
-def merge_output_files(output_paths: Sequence[Path], directory: Path, missing: str = "") -> None:
+def merge_output_files(
+    output_paths: Sequence[Path], directory: Path, missing: str = "", *, are_shards: bool = False
+) -> None:
     """Merge several Robot output files into one output.xml, log and report. ``output_paths`` must be oldest first.
 
     ``missing`` says which part of the run they lack.
@@ -199,6 +202,8 @@ def merge_output_files(output_paths: Sequence[Path], directory: Path, missing: s
             raise click.UsageError(f"these are not parts of one run: {error}") from error
     if missing:
         add_entry(merged_result.suite, REST_OF_RUN_NAME, describe_missing_rest(missing))
+    if are_shards:
+        add_requirements_not_run(merged_result, [path.parent for path in output_paths])
     merged_result.visit(_AttemptSummarizer(_read_attempts(output_paths, directory)))
     save_output(merged_result, directory)
 

@@ -11,13 +11,13 @@ import click
 from robot.api import SuiteVisitor
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_results.recording.metadata import SHARD_METADATA_KEY
 from sage_results.report.merged import write_parallel_run_report
 from sage_results.report.outputs import OUTPUT_FILE_NAME, read_robot_output
 from sage_test.running.attempts import merge_output_files, set_aside_old_results
 from sage_test.running.durations import estimate_duration
 from sage_test.running.run import find_output_file
 
-SHARD_METADATA_KEY = "Shard"
 CONFIGURE_KWARG_BY_CLI_OPTION = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
 """Maps robot's test selection options to the arguments of `TestSuite.configure`."""
 
@@ -87,7 +87,7 @@ def merge_shards(shard_directories: Sequence[Path], directory: Path) -> None:
     missing = _describe_missing_shards(output_paths)
     with set_aside_old_results(directory):
         directory.mkdir(parents=True, exist_ok=True)
-        merge_output_files(output_paths, directory, missing)
+        merge_output_files(output_paths, directory, missing, are_shards=True)
     write_parallel_run_report(directory / OUTPUT_FILE_NAME, shard_directories)
 
 

@@ -74,6 +74,56 @@ def test_the_page_and_both_summaries_answer_each_requirement(tmp_path, sage_test
     assert summary["managers"] in page
 
 
+SELECTIONS = pytest.mark.parametrize(
+    ("selection", "verdict", "status"), [(("-e", "slow"), "inconclusive", 4), ((), "passed", 0)], ids=["part", "whole"]
+)
+
+
+@pytest.fixture
+def without_failures(tmp_path, sage_test, monkeypatch):
+    monkeypatch.setenv("IS_FIXED", "yes")
+    (tmp_path / "list.csv").write_text("requirement,test,tag\nboth suites,,pair\nmanual,,\n")
+    (tmp_path / "other.robot").write_text(
+        f"*** Settings ***\nResource    SageLibrary/cluster.resource\n{OTHER}Stays\n    Should Be True    1\n"
+    )
+
+
+def assert_all_outputs_say(directory, verdict, status):
+    done = run_module("sage_test.running.cli", "verdict", "results/output.xml", "--json", "s.json", cwd=directory)
+    assert (done.returncode, json.loads((directory / "s.json").read_text())["verdict"]) == (status, verdict)
+    assert ("both suites: Left Out: not in this run" in done.stdout) is bool(status)
+    assert verdict in re.search("<title>(.*)</title>", (directory / "results/run.html").read_text())[1].lower()
+    assert not (status and (directory / "results/last-green.json").exists())
+
+
+@SELECTIONS
+@pytest.mark.parametrize("options", [(), ("--rerun", "1"), ("--processes", "2")], ids=["plain", "rerun", "parallel"])
+@pytest.mark.usefixtures("without_failures")
+def test_a_run_passes_only_if_all_requirements_were_run(tmp_path, sage_test, options, selection, verdict, status):
+    assert sage_test("run", *selection, *options).returncode == status
+    assert_all_outputs_say(tmp_path, verdict, status)
+
+
+@SELECTIONS
+@pytest.mark.parametrize("program", ["robot", "pabot.pabot"])
+@pytest.mark.usefixtures("without_failures")
+def test_other_runners_pass_only_if_all_requirements_were_run(tmp_path, program, selection, verdict, status):
+    options = ["-d", "results", "-v", "REQUIREMENT_LIST:list.csv", *selection]
+    no_server = ["--no-pabotlib"] * (program != "robot")
+    done = run_module(program, *no_server, *options, "own.robot", "other.robot", cwd=tmp_path)
+    assert program != "robot" or done.returncode == bool(status)
+    assert_all_outputs_say(tmp_path, verdict, status)
+
+
+@SELECTIONS
+@pytest.mark.usefixtures("without_failures")
+def test_shards_leave_the_requirements_to_their_merge(tmp_path, sage_test, selection, verdict, status):
+    for number in "12":
+        assert sage_test("run", "--shard", f"{number}/2", "--outputdir", number, *selection).returncode == 0
+    assert run_module("sage_test.running.cli", "merge", "1", "2", cwd=tmp_path).returncode == status
+    assert_all_outputs_say(tmp_path, verdict, status)
+
+
 def test_a_failure_is_gone_only_if_its_test_passes(tmp_path, sage_test, monkeypatch):
     def list_last_failures(*options):
         sage_test("run", *options)
