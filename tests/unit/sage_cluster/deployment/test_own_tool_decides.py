@@ -246,10 +246,11 @@ def test_a_requirements_file_that_is_not_read_is_reported(indexes, locked):
 
 @pytest.mark.slow
 @pytest.mark.nightly
-def test_a_lock_does_not_replace_what_the_node_has_unasked(indexes, locked):
+def test_a_lock_replaces_what_the_node_has_only_if_that_is_replaceable(indexes, locked):
     assert list_sent(indexes.package(locked, platform=with_installed(lib="1.0"))) == ["app-1.0"]
     with pytest.raises(DeploymentError, match=r"lock has lib==1.0, and the node has lib==2.0\n.*deploy.replaceable"):
-        indexes.package(locked, platform=with_installed(lib="2.0"))
+        indexes.package(locked, platform=with_installed(lib="2.0"), replaceable=[])
+    assert "lib-1.0" in list_sent(indexes.package(locked, platform=with_installed(lib="2.0")))
     assert "lib-1.0" in list_sent(indexes.package(locked, platform=with_installed(lib="2.0"), replaceable=["lib"]))
 
 
@@ -377,7 +378,9 @@ def test_a_managed_environment_keeps_the_limits_of_serve(indexes, monkeypatch):
         indexes.add("public", "protobuf", version)
     monkeypatch.setattr(Config, "environment_name", "managed")
     node = with_installed(ray="2.55.1", protobuf="6.0", lib="2.0")
-    assert list_sent(indexes.package(requirements=["lib==1.0"], platform=node)) == ["lib-1.0", "protobuf-6.0"]
+    package = partial(indexes.package, requirements=["lib==1.0"], platform=node)
+    assert list_sent(package()) == ["lib-1.0"]
+    assert list_sent(package(replaceable=[])) == ["lib-1.0", "protobuf-6.0"]
 
 
 @pytest.mark.slow
@@ -479,7 +482,7 @@ def test_the_refusal_of_a_lock_is_short_and_its_command_helps(indexes):
         indexes.add("public", name, "1.0")
     package = partial(indexes.package, None, lay_out_lock(indexes, *versions), with_installed(**versions))
     with pytest.raises(DeploymentError, match=r"(?s)cu124.*7 more") as caught:
-        package()
+        package(replaceable=[])
     assert len(str(caught.value).splitlines()) == 5
     (value,) = shlex.split(caught.value.fix.partition("sage-cluster config set deploy.replaceable")[2])
     assert len(list_sent(package(replaceable=json.loads(value)))) == len(versions)
