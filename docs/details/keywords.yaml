@@ -320,7 +320,7 @@ Service Should Survive: |
   - Without streaming, a freeze that is shorter than the answers can pass at a low rate: seven answers take 7 s at one request a second.
 
 Install Requirements: |
-  They are deployed to `~/.sage/applications`. Packages that a script lists literally in its `runtime_env` count too, and a `PYTHONPATH` in
+  They are kept apart from your releases. Packages that a script lists literally in its `runtime_env` count too, and a `PYTHONPATH` in
   `environment=` is honoured. Any package but Ray may have another version than the nodes have, if Ray accepts it.
 
 Start Dependency: |

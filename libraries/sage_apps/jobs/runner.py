@@ -27,7 +27,7 @@ from sage_apps.spec.job import Job
 from sage_apps.spec.sources import SHARED_DIR_ENV_VAR
 from sage_apps.staging.gcs_watch import GcsMonitor
 from sage_apps.staging.leftovers import claim_idle_serve, clear_ray, is_gcs_running, kill_daemons
-from sage_apps.staging.packages import SITE_PACKAGES_DIRECTORY
+from sage_apps.staging.packages import get_site_packages_directory
 from sage_apps.staging.staging import (
     NODE_SCRIPTS_DIRECTORY,
     StagedApplication,
@@ -227,7 +227,7 @@ class JobRunner:
             get_driver_python_path(self._context),
             "-c",
             (NODE_SCRIPTS_DIRECTORY / "parquet_rows.py").read_text("utf-8"),
-            SITE_PACKAGES_DIRECTORY,
+            get_site_packages_directory(self._context.lab),
         ]
         encoded_files = json.dumps([base64.b64encode(file).decode() for file in file_contents])
         process = self._context.lab.run(

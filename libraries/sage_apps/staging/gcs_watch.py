@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from sage_apps.driver import Driver
-from sage_apps.staging.packages import SITE_PACKAGES_DIRECTORY
+from sage_apps.staging.packages import get_site_packages_directory
 from sage_apps.workloads.running import parse_node_events
 from sage_harness.ray_processes import NON_APPLICATION_TITLE_PATTERN
 from sage_harness.waiting import scale_seconds
@@ -33,7 +33,7 @@ class GcsMonitor:
             lab,
             python,
             [OBSERVER_SCRIPT],
-            [OBSERVER_SCRIPT.name, NON_APPLICATION_TITLE_PATTERN, scope, SITE_PACKAGES_DIRECTORY],
+            [OBSERVER_SCRIPT.name, NON_APPLICATION_TITLE_PATTERN, scope, get_site_packages_directory(lab)],
             environ,
         )
 

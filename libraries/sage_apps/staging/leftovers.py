@@ -10,7 +10,7 @@ from typing import Literal
 
 from sage_apps.driver import Driver
 from sage_apps.session import ApplicationSession
-from sage_apps.staging.packages import SITE_PACKAGES_DIRECTORY
+from sage_apps.staging.packages import get_site_packages_directory
 from sage_harness.context import Context
 from sage_harness.ray_processes import list_own_processes
 from sage_harness.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
@@ -39,7 +39,7 @@ def clear_ray(session: ApplicationSession, scope: Literal["services", "all"] | l
     if not is_gcs_running(context):
         return
     request = {"scope": scope, "keeps_serve": bool(session.warm and session.warm.record.serve)}
-    argv = [CLEAR_RAY_SCRIPT.name, json.dumps(request), SITE_PACKAGES_DIRECTORY]
+    argv = [CLEAR_RAY_SCRIPT.name, json.dumps(request), get_site_packages_directory(context.lab)]
     head_environ = context.cluster.config.load().head.env
     environ = {**head_environ, "RAY_ADDRESS": get_gcs_address(context), **get_driver_environ(context)}
     driver = Driver(context.lab, get_driver_python_path(context), [CLEAR_RAY_SCRIPT], argv, environ)

@@ -40,17 +40,12 @@ from sage_harness.blame import make_operation_error
 from sage_harness.context import Context
 from sage_harness.steps.faults import CLUSTER_LOCK_TIMEOUT_SECONDS
 from sage_harness.waiting import scale_seconds
+from sage_lab import Lab
 from sage_results.recording.advice import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, DeadlineError, InconclusiveError
 
 REQUIREMENTS_KEY = "deploy.requirements"
-APPLICATION_PACKAGES_DIRECTORY = "~/.sage/applications"
-"""The directory in which application packages are installed on the nodes.
-
-It is separate from the user's deployed releases, and is kept between runs as a cache.
-"""
-SITE_PACKAGES_DIRECTORY = f"{APPLICATION_PACKAGES_DIRECTORY}/deploy/current/site"
 REPLACEABLE_PACKAGES_KEY = "deploy.replaceable"
 DEPLOY_TIMEOUT_SECONDS = 600.0
 LOCAL_SOURCE_PATTERN = re.compile(
@@ -60,6 +55,19 @@ LOCAL_SOURCE_PATTERN = re.compile(
 REQUIREMENTS_CONFLICT_PATTERN = re.compile(
     r"you require (\S+) and (\S+), we can conclude that your requirements are unsatisfiable"
 )
+
+
+def get_packages_directory(lab: Lab) -> str:
+    """Return where application packages are installed on the nodes.
+
+    The directory is separate from the user's deployed releases and from other labs, and is kept as a cache.
+    """
+    return f"{lab.node('head').sage_home}/applications"
+
+
+def get_site_packages_directory(lab: Lab) -> str:
+    """Return the import path of the installed application packages on the nodes."""
+    return f"{get_packages_directory(lab)}/deploy/current/site"
 
 
 def install_requirements(session: ApplicationSession, requirements: Sequence[str]) -> None:
@@ -79,7 +87,8 @@ def install_requirements(session: ApplicationSession, requirements: Sequence[str
     already_requested = session.requested_packages.get(tuple(configured_requirements), configured_requirements)
     all_requirements = list(dict.fromkeys([*already_requested, *requirements]))
     if all_requirements == already_requested and (
-        not all_requirements or session.context.cluster.config.get("head.sage_home") == APPLICATION_PACKAGES_DIRECTORY
+        not all_requirements
+        or session.context.cluster.config.get("head.sage_home") == get_packages_directory(session.context.lab)
     ):
         return
     _install(session, all_requirements)
@@ -127,7 +136,7 @@ def _install(session: ApplicationSession, all_requirements: list[str]) -> None:
     context.configure_for_suite(
         {
             REQUIREMENTS_KEY: all_requirements,
-            **dict.fromkeys(old_sage_home_settings, APPLICATION_PACKAGES_DIRECTORY),
+            **dict.fromkeys(old_sage_home_settings, get_packages_directory(context.lab)),
             "deploy.timeout": scale_seconds(DEPLOY_TIMEOUT_SECONDS),
         }
     )

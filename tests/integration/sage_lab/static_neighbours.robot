@@ -24,13 +24,6 @@ Other Users Cannot Enter The Directories Of The Lab
     Run On Node    worker-1    runuser -u nobody -- test ! -e ${temp_dir}/session_latest
     Run On Node    worker-1    stat -c %a ${log_dir} | grep -x 700    user=sage
 
-Service Is Open To The Network Only At Its Own Request
-    Run Keyword And Expect Error    *would open the service to their whole network*
-    ...    Serve Application    ${CURDIR}/../../../resources/applications/shop/serve.yaml
-    Run Keyword And Expect Error    *would open the service to their whole network*
-    ...    Serve Application    service.py 127.0.0.1    working_dir=${CURDIR}/static_service
-    Serve Application    service.py 0.0.0.0    working_dir=${CURDIR}/static_service    expect=hello
-
 Faults Hit The Ray Of The Lab
     [Template]    Fault Should Be Repaired
     # FAULT    TARGET    LASTING    NOTICED    REPAIRED
@@ -48,6 +41,15 @@ Keywords Remove Only What Belongs To The Lab
     Node Should Have Stale Session Files    worker-1
     The Cluster Is Stopped
     Node Should Be Clean    worker-1
+
+Service Is Open To The Network Only At Its Own Request
+    The Cluster Is Running
+    Run Keyword And Expect Error    *would open the service to their whole network*
+    ...    Serve Application    ${CURDIR}/../../../resources/applications/shop/serve.yaml
+    Run Keyword And Expect Error    *would open the service to their whole network*
+    ...    Serve Application    service.py 127.0.0.1    working_dir=${CURDIR}/static_service
+    Serve Application    service.py 0.0.0.0    working_dir=${CURDIR}/static_service    expect=hello
+    Run On Node    worker-1    test ! -e ~/.sage/applications    user=sage
 
 Fault Of The Whole Machine Is Skipped
     [Tags]    may-skip:dedicated

@@ -32,6 +32,7 @@ def context(tmp_path, monkeypatch):
     path.write_text(OWN)
     context = Context()
     context._lab = Mock(config_path=path, directory=tmp_path, nodes=[])
+    context._lab.node.return_value.sage_home = "~/.sage"
     context._cluster = cluster = Mock(config=ConfigManager(path), stops=[])
     cluster.status_cluster.return_value = Mock(healthy=True, unknown_nodes=(), work=(), paused="", warnings=())
     cluster.stop_cluster.side_effect = lambda **_: cluster.stops.append(path.read_text()) or Mock()
