@@ -56,7 +56,7 @@ class NodeKeywords(Component):
         | Node Should Have Stale Session Files | worker-1 |
         """
         directory = shlex.quote(self.context.ray_directory(node))
-        self.shell_on(node, f"test -n \"$(find {directory} -path '*session_*/sockets/*' | head -n 1)\"")
+        self.shell_on(node, f"test -n \"$(find -H {directory} -path '*session_*/sockets/*' | head -n 1)\"")
         processes = cluster_processes(self.context.lab, node)
         if processes:
             raise AssertionError(f"Ray's processes on {node} were {format_for_message(processes)}, should be none")

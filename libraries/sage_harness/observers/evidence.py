@@ -60,7 +60,7 @@ JOURNAL_COMMAND = (
 OWN_COMMAND_BY_EVIDENCE_FILE = {
     "processes.txt": "ps -eo pid,ppid,user,stat,etimes,rss,comm --forest; echo; "
     """ps -U "$(id -u)" -ww -o pid,args | grep -E '/[r]ay/|[r]ay::' | grep -E '^ *({pids}) '; true""",
-    "disk.txt": 'df -h / /dev/shm /tmp; find "$0" -user "$(id -u)" -ls 2>/dev/null | head -n 200',
+    "disk.txt": 'df -h / /dev/shm /tmp; find -H "$0" -user "$(id -u)" -ls 2>/dev/null | head -n 200',
     "ray_logs.txt": COMMAND_BY_EVIDENCE_FILE["ray_logs.txt"].replace("-type f", '-type f -user "$(id -u)"'),
 }
 """The commands for existing machines, which other people use too. They run as the cluster's user, and show only the

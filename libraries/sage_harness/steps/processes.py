@@ -11,7 +11,7 @@ from sage_lab.faults import cluster_processes
 
 PROCESS_EXIT_TIMEOUT = timedelta(seconds=5)
 _LEFTOVERS_SCRIPT = """
-find "$0" -maxdepth 1 -name 'session_*' -printf 'session %p\\n' 2>/dev/null
+find -H "$0" -maxdepth 1 -name 'session_*' -printf 'session %p\\n' 2>/dev/null
 uid=$(id -u sage) && sockets=$(ss -Hltne) || exit
 printf '%s\\n' "$sockets" | awk -v owner=" uid:$uid " 'index($0 " ", owner) { print "port", $4 }'
 """

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from sage_cluster.on_node.session.private_directories import hide_temp_dir
 from sage_harness.steps import processes
 from tests.support.programs import make_program
 
@@ -22,8 +23,11 @@ OWN_PORT, OTHER_PORT = "LISTEN 0 128 *:6379 *:* uid:100", "LISTEN 0 128 *:22 *:*
         ("other", "echo broken >&2; false", False, "ports of head cannot be listed: broken"),
     ],
 )
-def test_only_the_clusters_leftovers_fail(tmp_path, monkeypatch, entry, ss, is_shared, message):
+@pytest.mark.parametrize("is_private", [False, True])
+def test_only_the_clusters_leftovers_fail(tmp_path, monkeypatch, entry, ss, is_shared, message, is_private):
     (tmp_path / "my ray" / entry).mkdir(parents=True)
+    if is_private:
+        hide_temp_dir(str(tmp_path / "my ray"))
     make_program(tmp_path / "bin/ss", f"#!/bin/sh\n{ss}")
     make_program(tmp_path / "bin/id", "#!/bin/sh\necho 100")
     monkeypatch.setenv("PATH", f"{tmp_path}/bin:{os.defpath}")
