@@ -33,7 +33,7 @@ WAIT_FOR_NEXT_DEPLOY_SECONDS = 3.0
 DRIVER_DIRECTORY = Path(__file__).absolute().parent
 ADVISED_SETTINGS = ("max_replicas_per_node", "health_check_period_s", "health_check_timeout_s")
 ALL_ADDRESSES = "0.0.0.0"  # noqa: S104 - inside a lab, or at the service's own request
-OPEN_NETWORK_VARIABLE = "SAGE_OPEN_NETWORK"
+OPEN_NETWORK_VARIABLE = "_SAGE_OPEN_NETWORK"
 """Set on existing machines, whose network is not isolated."""
 OPEN_PROXIES_REFUSAL = (
     "on existing machines, the test would open the service to their whole network; use a lab that is isolated, "
