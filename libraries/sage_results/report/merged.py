@@ -12,11 +12,11 @@ from pathlib import Path
 from robot import result
 
 from sage_results.recording.about import collect_run_metadata
-from sage_results.recording.accounting import ENTRY_NAMES, REQUIREMENTS_NAME, add_entry
+from sage_results.recording.accounting import ENTRY_NAMES
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
 from sage_results.recording.metadata import MANAGERS_METADATA_KEY
 from sage_results.recording.recording import Recording
-from sage_results.recording.requirements import describe_requirements_not_run, merge_requirements
+from sage_results.recording.requirements import merge_requirements
 from sage_results.recording.run import NewerRunError, RecordedTest, Run
 from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN, UNSUCCESSFUL_OUTCOMES, Outcome, compute_overall_verdict
 from sage_results.report.outputs import PARALLEL_RESULTS_NAME, list_process_directories, read_robot_output
@@ -122,9 +122,6 @@ def write_report_of_processes(directory: Path) -> None:
             tests = [test for run in runs for test in run.tests]
             first_time, seconds = min(run.time for run in runs), _compute_wall_clock_seconds(runs)
             requirements = merge_requirements(run.requirements for run in runs)
-            if message := describe_requirements_not_run(requirements, tests):
-                add_entry(entries := result.TestSuite(runs[0].suite), REQUIREMENTS_NAME, message)
-                tests += map(_build_placeholder_test, entries.tests)
             write_report_html(
                 replace(runs[0], tests=tests, time=first_time, lasted=seconds, requirements=requirements), directory
             )

@@ -105,14 +105,21 @@ def test_a_run_passes_only_if_all_requirements_were_run(tmp_path, sage_test, opt
 
 
 @SELECTIONS
-@pytest.mark.parametrize("program", ["robot", "pabot.pabot"])
 @pytest.mark.usefixtures("without_failures")
-def test_other_runners_pass_only_if_all_requirements_were_run(tmp_path, program, selection, verdict, status):
+def test_plain_robot_passes_only_if_all_requirements_were_run(tmp_path, selection, verdict, status):
     options = ["-d", "results", "-v", "REQUIREMENT_LIST:list.csv", *selection]
-    no_server = ["--no-pabotlib"] * (program != "robot")
-    done = run_module(program, *no_server, *options, "own.robot", "other.robot", cwd=tmp_path)
-    assert program != "robot" or done.returncode == bool(status)
+    assert run_module("robot", *options, "own.robot", "other.robot", cwd=tmp_path).returncode == bool(status)
     assert_all_outputs_say(tmp_path, verdict, status)
+
+
+@pytest.mark.parametrize("listed", [["-v", "REQUIREMENT_LIST:list.csv"], []], ids=["list", "no list"])
+@pytest.mark.usefixtures("without_failures")
+def test_plain_pabot_refuses_a_list(tmp_path, listed):
+    options = ["--no-pabotlib", "-d", "results", "-e", "slow", *listed]
+    assert bool(run_module("pabot.pabot", *options, "own.robot", "other.robot", cwd=tmp_path).returncode) is bool(
+        listed
+    )
+    assert ("sage-test run --processes" in (tmp_path / "results/output.xml").read_text()) is bool(listed)
 
 
 @SELECTIONS
