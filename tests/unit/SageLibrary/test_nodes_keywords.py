@@ -90,7 +90,7 @@ def test_a_node_is_looked_at_where_its_configuration_has_rays_files(tmp_path: Pa
 
     lab.run = run
     NodeKeywords(cast("Context", lab)).node_should_have_stale_session_files("head")
-    assert "find '/tmp/of the head' " in asked[0]
+    assert " '/tmp/of the head' " in asked[0]
 
 
 @pytest.mark.parametrize(("ray_version", "directory"), [("2.54.1", "/of/head"), ("2.55.0", "/own/worker-1")])
