@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from sage_cluster import ClusterManager
-from sage_cluster.config.schema import DEFAULT_TEMP_DIR
+from sage_cluster.config.schema import DEFAULT_LOG_DIR, DEFAULT_TEMP_DIR
 from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.lab
@@ -78,7 +78,15 @@ def go_through_a_clusters_life(lab, config, app):
     check_files(lab, "output", "model")
 
 
-def test_another_user_sees_no_setting_code_or_output(lab, config_manager, tmp_path):
+@pytest.mark.parametrize(
+    "directories",
+    [
+        dict.fromkeys(("head", "worker"), (DEFAULT_TEMP_DIR, DEFAULT_LOG_DIR)),
+        {"head": ("/var/tmp/ray", "/tmp/sage_head_logs"), "worker": ("/tmp/ray_worker", "/tmp/sage_worker_logs")},
+    ],
+    ids=("our defaults", "the defaults in a file of SAGE"),
+)
+def test_another_user_sees_no_setting_code_or_output(lab, config_manager, tmp_path, directories):
     for name, text in {"app/job.py": JOB, "project/shop.py": "# marked-release\n"}.items():
         (tmp_path / name).parent.mkdir()
         (tmp_path / name).write_text(text)
@@ -86,8 +94,9 @@ def test_another_user_sees_no_setting_code_or_output(lab, config_manager, tmp_pa
     config_manager.set("recovery.enabled", True)
     config_manager.set("cluster.auth_token_path", str(tmp_path / "token"))
     config_manager.set("deploy.project", str(tmp_path / "project"))
-    for section in ("head", "worker"):
-        config_manager.set(f"{section}.temp_dir", DEFAULT_TEMP_DIR)
+    for section, (temp_dir, log_dir) in directories.items():
+        config_manager.set(f"{section}.temp_dir", temp_dir)
+        config_manager.set(f"{section}.log_dir", log_dir)
         config_manager.set(f"{section}.env", {"KEY": "marked-env"})
         config_manager.set(f"{section}.setup_commands", ["export HF_TOKEN=marked-setup", "sleep 0.2"])
         config_manager.set(f"{section}.health_check", {"command": "sleep 0.2; test -n marked-check"})

@@ -24,7 +24,14 @@ _KEY_MAPPING_BY_SAGE_SECTION = {
         "sage_home": [("remote", "sage_home")],
     },
 }
-_SAGE_DEFAULT_BIND_HOSTS = ("0.0.0.0", "localhost")  # noqa: S104 - SAGE's defaults, which are compared and never bound
+_OMISSION_REASON_BY_SAGE_DEFAULT = {
+    **{
+        ("worker_bind_host", host): "each worker uses the address that leads to the head"
+        for host in ("0.0.0.0", "localhost")  # noqa: S104 - compared and never bound
+    },
+    # SAGE's other default directories are made private, but every Ray on a machine starts in this one.
+    ("temp_dir", "/tmp/ray"): "all users can read it, so the head gets a private directory",  # noqa: S108
+}
 
 
 def import_sage_config(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
@@ -39,10 +46,8 @@ def import_sage_config(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
     for section_name, targets_by_sage_key in _KEY_MAPPING_BY_SAGE_SECTION.items():
         section = get_section(file_name, data, section_name)
         for sage_key, targets in targets_by_sage_key.items():
-            if sage_key == "worker_bind_host" and section.get(sage_key) in _SAGE_DEFAULT_BIND_HOSTS:
-                draft.record_omission(
-                    f"{section_name}.{sage_key}", "each worker uses the address that leads to the head"
-                )
+            if reason := _OMISSION_REASON_BY_SAGE_DEFAULT.get((sage_key, str(section.get(sage_key)))):
+                draft.record_omission(f"{section_name}.{sage_key}", reason)
                 continue
             for target_section, target_key in targets:
                 draft.set(

@@ -47,7 +47,12 @@ def hide_temp_dir(temp_dir: str) -> None:
 def hide_saved_logs(spec: NodeSpec) -> None:
     """Make the default ``log_dir`` private, because saved logs and jobs' files keep the modes that Ray gave them."""
     if "log_dir" in spec.get("private_dirs", ()):
-        all_nodes_dir = os.path.dirname(os.path.expanduser(spec["log_dir"]))
-        with suppress(OSError):  # a full or read-only disk must not prevent a start or a stop
-            os.makedirs(all_nodes_dir, stat.S_IRWXU, exist_ok=True)
-            os.chmod(all_nodes_dir, stat.S_IRWXU)
+        node_dir = os.path.expanduser(spec["log_dir"])
+        directories = [os.path.dirname(node_dir)]
+        # Outside the home, the parent can be another user's, and an image mounts only the node's directory.
+        if not spec["log_dir"].startswith("~"):
+            directories.append(node_dir)
+        for directory in directories:
+            with suppress(OSError):  # a full or read-only disk must not prevent a start or a stop
+                os.makedirs(directory, stat.S_IRWXU, exist_ok=True)
+                os.chmod(directory, stat.S_IRWXU)

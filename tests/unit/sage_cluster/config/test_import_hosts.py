@@ -134,6 +134,13 @@ def test_the_later_format_of_sage(tmp_path: Path) -> None:
     assert "# ray.other: " in written
 
 
+@pytest.mark.parametrize(("temp_dir", "kept"), [("/tmp/ray", None), ("/data/ray", "/data/ray")])
+def test_sages_default_of_rays_shared_directory_is_not_imported(tmp_path, temp_dir, kept):
+    config, written = imported(tmp_path, SAGE.replace("other: 1", f"temp_dir: {temp_dir}"))
+    assert config["head"].get("temp_dir") == kept
+    assert ("# ray.temp_dir: " in written) == (kept is None)
+
+
 @pytest.mark.filterwarnings("ignore::sage_cluster.config.check.ConfigWarning")
 @pytest.mark.parametrize(
     ("text", "status", "expected"),

@@ -1,5 +1,6 @@
 """Other users of a node see no command and reach no default directory; a chosen directory keeps its access."""
 
+import os
 import stat
 import subprocess
 import sys
@@ -60,6 +61,23 @@ def test_only_default_directories_are_private():
     ]
 
 
+@pytest.mark.parametrize(
+    ("temp_dir", "log_dir", "are_private"),
+    [
+        ("/var/tmp/ray", "/tmp/sage_head_logs", True),
+        ("/tmp/ray_worker", "/tmp/sage_worker_logs", True),
+        ("/tmp/ray_head", "/tmp/sage_logs", True),
+        ("/tmp/ray", "/tmp/our_logs", False),
+        ("/var/tmp/ray/shop", "/tmp/sage_head_logs/shop", False),
+    ],
+)
+def test_a_default_that_another_tool_wrote_into_the_file_is_private(temp_dir, log_dir, are_private):
+    directories = {"temp_dir": temp_dir, "log_dir": log_dir}
+    config = Config.model_validate({"head": directories, "worker": directories, "workers_ssh_hosts": "second=a"})
+    for node in (get_head_node(config), *get_worker_nodes(config)):
+        assert node.spec["private_dirs"] == ["temp_dir", "head_temp_dir", "log_dir"] * are_private
+
+
 def test_the_directories_of_a_lab_on_shared_machines_are_private(tmp_path):
     config = Config.model_validate({"head": {"host": "head", **make_own_settings(tmp_path)}})
     assert get_head_node(config).spec["private_dirs"] == ["temp_dir", "head_temp_dir", "log_dir"]
@@ -95,6 +113,18 @@ def test_a_chosen_temp_dir_and_log_dir_stay_readable(tmp_path):
     assert {path.name: get_mode(path) for path in tmp_path.iterdir()} == {"ray": 0o755, "logs": 0o755}
     hide_saved_logs({"log_dir": f"{tmp_path}/logs/head", "private_dirs": ["log_dir"]})
     assert get_mode(tmp_path / "logs") == 0o700
+
+
+def test_saved_logs_are_private_in_a_directory_whose_mode_cannot_be_changed(tmp_path, monkeypatch):
+    def chmod(path, mode, real=os.chmod):
+        if Path(path) == tmp_path:
+            raise PermissionError
+        real(path, mode)
+
+    (tmp_path / "head").mkdir(0o755)
+    monkeypatch.setattr(os, "chmod", chmod)
+    hide_saved_logs({"log_dir": f"{tmp_path}/head", "private_dirs": ["log_dir"]})
+    assert get_mode(tmp_path / "head") == 0o700
 
 
 def test_a_default_temp_dir_that_the_user_linked_to_another_disk_stays_there(tmp_path):
