@@ -82,7 +82,7 @@ def go_through_a_clusters_life(lab, config, app):
     "directories",
     [
         dict.fromkeys(("head", "worker"), (DEFAULT_TEMP_DIR, DEFAULT_LOG_DIR)),
-        {"head": ("/var/tmp/ray", "/tmp/sage_head_logs"), "worker": ("/tmp/ray_worker", "/tmp/sage_worker_logs")},
+        {"head": ("/var/tmp/ray", "/var/tmp/sage_head_logs"), "worker": ("/tmp/ray_worker", "/tmp/sage_worker_logs")},
     ],
     ids=("our defaults", "the defaults in a file of SAGE"),
 )

@@ -64,9 +64,9 @@ def test_only_default_directories_are_private():
 @pytest.mark.parametrize(
     ("temp_dir", "log_dir", "are_private"),
     [
-        ("/var/tmp/ray", "/tmp/sage_head_logs", True),
+        ("/var/tmp/ray", "/var/tmp/sage_head_logs", True),
         ("/tmp/ray_worker", "/tmp/sage_worker_logs", True),
-        ("/tmp/ray_head", "/tmp/sage_logs", True),
+        ("/tmp/ray_head", "/tmp/sage_head_logs", True),
         ("/tmp/ray", "/tmp/our_logs", False),
         ("/var/tmp/ray/shop", "/tmp/sage_head_logs/shop", False),
     ],
