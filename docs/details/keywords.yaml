@@ -313,9 +313,8 @@ Service Should Survive: |
   the latency rises by more than its variation explains. A stream stalls while its first or next token is overdue. An answer in one piece is
   overdue only beyond the range of this baseline, or when seven expected answers in a row have not come.
 
-  A lost replica cuts its open answers, which are a large share of a short row. The traffic therefore goes on while it can still reach
-  `answer at least`: for 95 %, up to 20 times the mean answer, and at most 5 minutes. Extra traffic offsets interrupted
-  answers. Refused requests still count. Promise `lose nothing` if no answer may be cut.
+  A lost node cuts its open answers, of any length. The traffic therefore goes on while it can still reach `answer at least`: for 95 %, by
+  up to 20 times the mean answer, and to at most 5 minutes. Refused requests still count against the shorter row. Promise `lose nothing` if no answer may be cut.
 
   - Without streaming, a freeze that is shorter than the answers can pass at a low rate: seven answers take 7 s at one request a second.
 

@@ -1,6 +1,6 @@
-"""Tell the long answers that a fault has cut from the requests that a service has refused.
+"""Tell the answers that a fault has cut from the requests that a service has refused.
 
-A row with long answers is longer than one with short ones. That may make up for cut answers, but not for an outage.
+A row may go on after the recovery. That may make up for cut answers, but not for an outage.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def was_cut(request: Request, history: History) -> bool:
 
 
 def shorten_row(history: History) -> History | None:
-    """Return the history that short answers would have given: a shorter row, without cuts. None if they are short."""
+    """Return the row up to its recovery, without cuts, as instant answers give it. None if no traffic was added."""
     if (end_time := history.short_row_end_time) is None:
         return None
     requests = (

@@ -156,7 +156,7 @@ def _run_checks(history: History, workload_stats: Sequence[WorkloadStatistics]) 
 
 
 def _find_violations_of_short_row(promise: Promise, history: History) -> list[Violation]:
-    """Check a promise about a share of the requests without the traffic that only long answers have added."""
+    """Check a promise about a share of the requests without the traffic that was added for cut answers."""
     if not promise.percent or not (short := shorten_row(history)):
         return []
     stats = [compute_workload_statistics(short, name) for name in short.start_times]

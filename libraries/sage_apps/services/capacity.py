@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from statistics import fmean, median
 
-from sage_apps.judge.cut_answers import had_begun
+from sage_apps.judge.cut_answers import had_begun, shorten_row
 from sage_apps.judge.history import History, Request, RequestOutcome
 from sage_apps.judge.judge import WorkloadEvaluation
 from sage_apps.judge.promise import Promise
@@ -55,19 +55,21 @@ def _compute_mean_latency(history: History) -> float:
 def needs_more_traffic(traffic: History, baseline: History, promises: Sequence[Promise], rate: float) -> bool:
     """Return whether ``answer at least`` is missed only because the row is short compared with its answers.
 
-    A fault cuts the open answers, which are seconds of traffic if they are long. A row may go on until one full set of
-    open answers fits into the allowed share of failures, so that short and long answers are judged alike.
+    A fault cuts the open answers, and the sooner a service recovers, the larger their share of its row. A row may go on
+    until one full set of open answers fits into the added traffic, so that short and long answers are judged alike.
     """
-    if not has_long_answers(baseline) or not any(map(had_begun, traffic.requests)):
+    if has_long_answers(baseline) and not any(map(had_begun, traffic.requests)):
         return False
     mean_seconds = _compute_mean_latency(baseline)
+    short_row_seconds = scale_seconds(len((shorten_row(traffic) or traffic).requests) / rate)
     for promise in promises:
         if promise.max_latency is None and 0 < (allowed_share := 1 - promise.percent / 100) < 1:
             requests = [request for request in traffic.requests if promise.request_name in {"", request.recipient}]
             failed_count = sum(request.outcome is RequestOutcome.FAILED for request in requests)
             if failed_count and len(requests) <= (needed_count := failed_count / allowed_share):
                 needed_seconds = scale_seconds(len(traffic.requests) / rate) * needed_count / len(requests)
-                if needed_seconds <= min(mean_seconds / allowed_share, scale_seconds(MAX_TRAFFIC_SECONDS)):
+                max_seconds = short_row_seconds + mean_seconds / allowed_share
+                if needed_seconds <= min(max_seconds, scale_seconds(MAX_TRAFFIC_SECONDS)):
                     return True
     return False
 

@@ -82,18 +82,22 @@ class TrafficGenerator:
         return outcomes.count(True) >= (1 - MAX_FAILED_REQUEST_FRACTION) * required_count
 
     def await_enough_requests(self, baseline: History, promises: Sequence[Promise]) -> None:
-        """Wait while the row is too short to judge the share of failures among long answers."""
+        """Wait while the row is too short to judge the share of failures among its answers."""
+
+        def is_too_short() -> bool:
+            return needs_more_traffic(build_history(self._events.copy()), baseline, promises, self._request_mix.rate)
+
         if has_long_answers(baseline):
             failure_times = (sent_at for sent_at, is_answered in self._outcomes.copy() if not is_answered)
             shown_at = max([self._recovery_start_time, *failure_times]) + scale_seconds(RECOVERED_TRAFFIC_SECONDS)
             self._events.append(Event(min(shown_at, time.monotonic()), RECOVERY_SHOWN_EVENT, "", {}))
             # An answer that was open on a node without power fails only at its timeout.
             wait(self._open_requests.copy())
-        wait_while(
-            lambda: needs_more_traffic(build_history(self._events.copy()), baseline, promises, self._request_mix.rate),
-            Deadline(scale_seconds(MAX_TRAFFIC_SECONDS)),
-            interval_seconds=scale_seconds(1),
-        )
+        elif is_too_short():
+            self._events.append(Event(time.monotonic(), RECOVERY_SHOWN_EVENT, "", {}))
+        else:
+            return
+        wait_while(is_too_short, Deadline(scale_seconds(MAX_TRAFFIC_SECONDS)), interval_seconds=scale_seconds(1))
 
     def _send_until_stopped(self) -> None:
         start_time, request_interval_seconds = time.monotonic(), scale_seconds(1 / self._request_mix.rate)

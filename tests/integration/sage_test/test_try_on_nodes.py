@@ -152,6 +152,12 @@ CASES = {
     "a rare actor": (RARE_ACTOR, "raylet killed", 1, "Hit: actor Single."),
     "too many actors": (f"{ACTORS}ray.get([one.__ray_ready__.remote() for one in many])", "frozen", 4, "--cpus 2."),
     "greedy autoscaling": (SERVICE.format(GREEDY), "raylet killed", 0, "Hit: deployment answer."),
+    "answers that are cut in a short row": (
+        SERVICE.format("num_replicas=2, max_replicas_per_node=1, max_ongoing_requests=50").replace("0.5", "1.5"),
+        "raylet killed",
+        0,
+        "Hit: deployment answer.",
+    ),
     "replicas that an earlier fault has moved": (
         SERVICE.format("num_replicas=2, max_ongoing_requests=50, health_check_period_s=1"),
         "raylet killed, raylet terminated",
