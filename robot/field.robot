@@ -231,7 +231,7 @@ Delayed Operation Does Not Override Another Operator's Stop Command
     Then Background Operation Should End
     And The Operation Should Succeed
     And Background Operation Should End
-    And The Operation Should Fail
+    And The Operation Should Fail    for another controller
     [Teardown]    Clean Up After The Test
 
 Two Workers Can Run On One Machine
@@ -264,10 +264,10 @@ Set The Login Script On Node
     Run On Node    ${node}    cp ~/.bashrc ~/.bashrc.kept && cat > ~/.bashrc <<'END'\n${script}\nEND    user=sage
 
 Write A Second Configuration That Delays Commands On Node
-    [Documentation]    Writes a second configuration whose Python waits until a file is removed.
+    [Documentation]    Writes one with only this worker, whose Python answers -V, but else waits until a file is gone.
     [Arguments]    ${node}
     VAR    ${python}=    /home/sage/slow-python
-    ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    touch ~/held-up
+    ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    [ "$1" != -V ] || exit 0    touch ~/held-up
     ...    while [ -e ~/held-up ]; do sleep 0.1; done    exec python3 "$@"
     Run On Node    ${node}    echo '${program}' > ${python} && chmod +x ${python}    user=sage
     ${address}=    Get Node Address    head
@@ -275,8 +275,8 @@ Write A Second Configuration That Delays Commands On Node
     ${ssh}=    Get Setting    ssh
     ${directory}=    Get Setting    worker.temp_dir
     VAR    &{worker}=    temp_dir=${directory}    python_path=${python}
-    VAR    &{all}=    head=${{ dict($head, host=$address) }}    ssh=${ssh}    worker=${worker}
-    ...    workers_ssh_hosts=${node}
+    VAR    &{all}=    head=${{ dict($head, host=$address) }}    worker=${worker}
+    ...    ssh=${{ dict($ssh, workers=[{"host": $node}]) }}
     Evaluate    pathlib.Path($output_dir, "another.yaml").write_text(json.dumps($all))
 
 Restore The Login Script On Nodes
