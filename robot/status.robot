@@ -23,12 +23,14 @@ Status Shows A Distinct State For Each Failure
     gcs killed    the head    head    incomplete
 
 Status Distinguishes Crashed, Hung And Unreachable Nodes
+    [Setup]    Give The Workers Their Log Monitor
     [Template]    Fault Should Put The Node In State
     # FAULT    TARGET    NODE    STATE
     raylet killed    worker-1    worker-1    incomplete
     frozen    worker-2    worker-2    cut off
     gcs stopped    the head    head    hung
     power cut    the head    head    unreachable
+    [Teardown]    Clean Up And Stop The Cluster
 
 Dead Dashboard Does Not Prevent Workers From Starting
     [Documentation]    A start reports the dashboard, and still starts the workers. Other problems are reported as well:
@@ -76,6 +78,11 @@ Slow Shutdown Is Limited By The Stop Timeout
 
 
 *** Keywords ***
+Give The Workers Their Log Monitor
+    [Documentation]    Undoes a part of lean=True. Ray's log monitor is the one process that outlives a killed raylet.
+    The Cluster Is Stopped
+    Configure    worker.ray_args    []
+
 Clean Up And Stop The Cluster
     [Documentation]    Unsets the broken PYTHONHOME, heals all faults and stops the cluster.
     Remove Environment Variable    PYTHONHOME
