@@ -16,7 +16,9 @@ RAYS_OWN_CAUSES = ("ray error", "agent died")
 CAUSES_BY_FAULT = {
     **dict.fromkeys(("raylet killed", "raylet crash loop", "gcs killed"), ()),
     **dict.fromkeys(("power cut", "lost for good", "head lost", "reset", "kernel panic"), ("reboot",)),
-    **dict.fromkeys(("reboot", "orderly reboot", "evicted"), ("reboot", "terminated")),
+    **dict.fromkeys(("reboot", "evicted"), ("reboot", "terminated")),
+    # Every process gets SIGTERM, and an agent can end before the raylet has handled its own.
+    "orderly reboot": ("reboot", "terminated", "agent died"),
     "raylet terminated": ("terminated",),
     "worker process killed": RAYS_OWN_CAUSES,
     "temp dir emptied": ("files deleted", *RAYS_OWN_CAUSES),

@@ -30,3 +30,10 @@ def test_a_cause_may_be_that_of_any_fault_on_the_node():
     check("disk full + raylet killed", "a", "disk full")
     with pytest.raises(AssertionError, match=r"after 'disk full \+ raylet killed' was 'reboot'"):
         check("disk full + raylet killed", "a", "reboot")
+
+
+def test_an_agent_may_end_first_only_in_a_reboot_that_signals_every_process():
+    check("orderly reboot", "a", "agent died")
+    for fault, cause in (("reboot", "agent died"), ("orderly reboot", "ray error")):
+        with pytest.raises(AssertionError, match=f"was '{cause}'"):
+            check(fault, "a", cause)
