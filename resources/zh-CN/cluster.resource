@@ -46,7 +46,7 @@ Language: zh-CN
     ...
     ...    | 每个节点都应在运行 |
     [参数]    ${限时}=0 秒
-    The Whole Cluster Should Be Running    ${{ SageLibrary.chinese.readers.parse_duration($限时) }}
+    The Whole Cluster Should Be Running    ${{ SageLibrary.translation.readers.parse_duration($限时) }}
 
 每个节点都应是干净的
     [说明]    每个节点应已停止，且没有留下集群的进程、会话目录或监听端口，否则失败。
@@ -80,14 +80,14 @@ Language: zh-CN
     ...
     ...    | 其他工作节点应全部活跃 | worker-2 |
     [参数]    ${工作节点}    ${限时}=0 秒
-    All Other Workers Should Be Active    ${工作节点}    ${{ SageLibrary.chinese.readers.parse_duration($限时) }}
+    All Other Workers Should Be Active    ${工作节点}    ${{ SageLibrary.translation.readers.parse_duration($限时) }}
 
 不应有活跃的工作节点
     [说明]    集群状态中有正在运行的工作节点则失败。
     ...
     ...    | 不应有活跃的工作节点 |
     [参数]    ${限时}=0 秒
-    No Worker Should Be Active    ${{ SageLibrary.chinese.readers.parse_duration($限时) }}
+    No Worker Should Be Active    ${{ SageLibrary.translation.readers.parse_duration($限时) }}
 
 不应配置任何工作节点
     [说明]    配置文件列出了工作节点则失败。

@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 import importlib.util
 import os
+import pkgutil
 import re
 import subprocess
 import sys
@@ -47,6 +48,16 @@ def test_a_dry_run_of_all_suites_passes_and_makes_no_lab(tmp_path: Path) -> None
     assert ", 0 failed" in done.stdout
     assert "[ WARN ]" not in done.stdout + done.stderr
     assert not (tmp_path / "labs").exists()
+
+
+def test_python_names_in_suites_and_resources_are_there() -> None:
+    """A dry run evaluates no expression, so it misses a module that has moved."""
+    pattern = re.compile(r"\b(?:SageLibrary|sage_(?:apps|cli|cluster|harness|lab|results|test))(?:\.[A-Za-z_]\w*)+")
+    paths = [*ROOT.glob("robot/**/*.robot"), *ROOT.glob("tests/*/*.robot"), *ROOT.glob("resources/**/*.resource")]
+    names = {name for path in paths for name in pattern.findall(path.read_text(encoding="utf-8"))}
+    assert names
+    for name in sorted(names):
+        pkgutil.resolve_name(name)
 
 
 def named_by_scripts() -> list[tuple[str, str, str]]:
