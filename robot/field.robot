@@ -264,7 +264,7 @@ Set The Login Script On Node
     Run On Node    ${node}    cp ~/.bashrc ~/.bashrc.kept && cat > ~/.bashrc <<'END'\n${script}\nEND    user=sage
 
 Write A Second Configuration That Delays Commands On Node
-    [Documentation]    Writes one with only this worker, whose Python answers -V, but else waits until a file is gone.
+    [Documentation]    Writes a configuration of this one worker, whose Python answers -V, but else waits on a file.
     [Arguments]    ${node}
     VAR    ${python}=    /home/sage/slow-python
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh    [ "$1" != -V ] || exit 0    touch ~/held-up
