@@ -31,6 +31,7 @@ from sage_cluster.nodes.container import Action, build_container_command, make_c
 from sage_cluster.nodes.fingerprint import compute_settings_fingerprint
 from sage_cluster.nodes.program import ANSWER_PREFIX, NO_PYTHON_MESSAGE, PROMPT, build_command_line
 from sage_cluster.nodes.prompted import InteractiveRemoteCall
+from sage_cluster.nodes.secret_options import find_secret_options
 from sage_cluster.nodes.spec import RayNode, get_health_check_timeout
 from sage_cluster.on_node import protocol
 from sage_cluster.on_node.cluster_record.record import CLUSTER_DEFINITION_KEY, exchange
@@ -461,6 +462,7 @@ class RayNodes:
             "fingerprint": compute_settings_fingerprint(node),
             "stage_frame": "",
             "is_repair": self._request_version_source.is_repairing,
+            "secret_options": find_secret_options(node.spec["ray_args"]),
             "version": self._request_version_source.get_start_request_version(node.name),
         }
         # A supervisor runs the health check itself, because it ignores a check that fails on the head or on most nodes.

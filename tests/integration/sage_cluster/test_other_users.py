@@ -41,11 +41,11 @@ def shell(lab, node, script, *arguments, user="sage"):
     return done.stdout
 
 
-def command(config, *words):
+def command(config, *words, status=0):
     argv = [Path(sys.executable).with_name("sage-cluster"), "--config", config.path, *words]
     done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=300, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    assert done.returncode == status, done.stdout + done.stderr
+    return done.stdout + (done.stderr if status else "")
 
 
 def check_files(lab, *present):
@@ -113,3 +113,43 @@ def test_another_user_sees_no_setting_code_or_output(lab, config_manager, tmp_pa
     for watch in watches:
         assert "raylet" in watch.result()
         assert [line for line in watch.result().splitlines() if "marked-" in line] == []
+
+
+def test_a_password_in_ray_args_needs_hidden_command_lines(lab, config_manager):
+    def mount_proc(hidepid):
+        for node in NODES:
+            shell(lab, node, f"mount -o remount,hidepid={hidepid} /proc", user="root")
+
+    def find_raylets():
+        return [shell(lab, node, "pgrep -x raylet; true") for node in NODES]
+
+    config_manager.remove_worker_ssh_host("worker-2")
+    config_manager.set("recovery.enabled", True)
+    for section in ("head", "worker"):
+        config_manager.set(
+            f"{section}.ray_args", [*config_manager.get(f"{section}.ray_args"), "--redis-password=marked-"]
+        )
+    find_password = "grep -lsa 'marke[d]-' /proc/[0-9]*/cmdline; true"
+    with closing(ClusterManager(config_manager)) as manager:
+        try:
+            refusal = command(config_manager, "start", status=1)
+            assert "--redis-password in head.ray_args" in refusal
+            assert "marked-" not in refusal
+            assert find_raylets() == ["", ""]
+
+            mount_proc(2)
+            command(config_manager, "start")
+            for node in NODES:
+                assert shell(lab, node, find_password)
+                assert shell(lab, node, find_password, user="another") == ""
+
+            mount_proc(0)  # the state of a cluster that an earlier release started
+            raylets = find_raylets()
+            command(config_manager, "start")
+            assert "--redis-password" in command(config_manager, "restart", "--yes", status=1)
+            assert find_raylets() == raylets
+            shell(lab, "worker-1", f"kill -KILL {raylets[1]}")
+            wait_for(lambda: find_raylets()[1] not in ("", raylets[1]), True, 120)
+        finally:
+            mount_proc(0)
+            manager.stop_cluster(wait=60)

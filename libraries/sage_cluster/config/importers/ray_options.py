@@ -48,7 +48,7 @@ _OMISSION_REASON_BY_OPTION = {
     "--node-name": "the configuration names the nodes",
     "--block": "start returns once Ray is running",
     "--autoscaling-config": "the workers are those of the configuration",
-    "--redis-password": "other users of a node can read ray_args; add it there if an external Redis needs it",
+    "--redis-password": "Ray shows it on command lines; ray_args takes it only where /proc has hidepid=2",
 }
 _BOOLEAN_BY_TEXT = {
     **dict.fromkeys(("1", "true", "t", "yes", "y", "on"), True),

@@ -47,6 +47,7 @@ class StartSpec(NodeSpec):
     - ``fingerprint``: a hash of the settings, to be saved in Ray's environment.
     - ``stage_frame``: the prefix of each progress line.
     - ``is_repair``: whether a supervisor asks, whose watch can then save the old logs.
+    - ``secret_options``: the options in ``ray_args`` whose values other users of the node must not see.
 
     For a head:
 
@@ -76,6 +77,7 @@ class StartSpec(NodeSpec):
     stage_frame: NotRequired[str]
     head_network: NotRequired[str]
     is_repair: NotRequired[bool]
+    secret_options: NotRequired[list[str]]
 
 
 class LoginSpec(NodeSpec):
