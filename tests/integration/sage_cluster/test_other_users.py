@@ -117,8 +117,11 @@ def test_another_user_sees_no_setting_code_or_output(lab, config_manager, tmp_pa
 
 def test_a_password_in_ray_args_needs_hidden_command_lines(lab, config_manager):
     def mount_proc(hidepid):
-        for node in NODES:
-            shell(lab, node, f"mount -o remount,hidepid={hidepid} /proc", user="root")
+        for node in NODES:  # from the host, as the lab's own faults do, because a container may not mount
+            state, pid = lab._provider.runtime.get_state_and_pid(node)
+            assert state == "running"
+            in_node = ["nsenter", f"--target={pid}", "--mount", "--pid", "--"]
+            subprocess.run([*in_node, "mount", "-o", f"remount,hidepid={hidepid}", "/proc"], check=True)
 
     def find_raylets():
         return [shell(lab, node, "pgrep -x raylet; true") for node in NODES]
