@@ -78,7 +78,7 @@ def test_the_nights_run_every_pytest_file_with_and_without_the_smoke_mark():
 
 
 def test_every_file_that_asks_for_the_box_is_in_the_slice_that_builds_it():
-    checks = ("check_user_mode_linux()", ".describe_missing_files()")
+    checks = ("check_user_mode_linux()", ".describe_missing_files()", "test_logind import")  # the last, its fixture
     asking = {file for file in ROOT.glob("tests/integration/**/*.py") if any(map(file.read_text().count, checks))}
     tier = contents.make_nightly_tier("uml", contents.SLICES["uml"])
     assert asking == {ROOT / path for step in steps(Pytest, tier) for path in step.paths}
