@@ -29,10 +29,14 @@ class TimeoutScalingListener:
         self._unscaled_retry_arguments: list[Any] = []
 
     def start_suite(self, data: running.TestSuite, _: result.TestSuite) -> None:
-        """Translate Chinese units in the timeouts of the suite's tests, and keep the suite for scaling them later."""
+        """Translate Chinese units in the timeouts of the suite's tests, and scale them as soon as a lab is up."""
+        # A library hears only of suites that import it, so each file of a run can be an outermost suite.
+        if not self._running_suites:
+            self._are_test_timeouts_scaled = False
         self._running_suites.append(data)
         for test in data.tests:
             test.timeout = test.timeout and translate_units(test.timeout)
+        self._scale_test_timeouts()
 
     def end_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
         """Pop the suite from the stack of running suites."""
@@ -59,11 +63,15 @@ class TimeoutScalingListener:
     def end_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
         """Restore the original timeout of `Wait Until Keyword Succeeds`, so that a rerun does not scale it twice.
 
-        This hook also multiplies the timeouts of all tests by the lab's slowdown factor. That happens once, after the
-        first keyword that ends with a lab up, because the factor is unknown until then.
+        This hook also scales the timeouts of the tests if the keyword has brought the lab up, because the factor is
+        unknown until then.
         """
         if keyword.full_name == WAIT_UNTIL_SUCCEEDS_KEYWORD:  # the same step may run again
             data.args = self._unscaled_retry_arguments.pop()
+        self._scale_test_timeouts()
+
+    def _scale_test_timeouts(self) -> None:
+        """Multiply the timeouts of all tests in the outermost running suite, once, if a lab is up."""
         if self._context.has_lab and not self._are_test_timeouts_scaled:
             self._are_test_timeouts_scaled = True
             for test in self._running_suites[0].all_tests:

@@ -10,7 +10,9 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
+import robot
 from robot import result, running
+from robot.api import ExecutionResult
 
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
@@ -39,6 +41,39 @@ def test_a_keywords_limit_is_longer_and_what_is_no_time_stays(limit: str | None,
     keyword = running.UserKeyword("Wait For It", timeout=limit)
     TimeoutScalingListener(Context()).start_user_keyword(running.Keyword("Wait For It"), keyword, result.Keyword())
     assert keyword.timeout == here
+
+
+LAB_LIBRARY = """
+from types import SimpleNamespace
+from SageLibrary.listeners.timeouts import TimeoutScalingListener
+context = SimpleNamespace(has_lab=False)
+ROBOT_LIBRARY_LISTENER = TimeoutScalingListener(context)
+def up(): context.has_lab = True
+def down(): context.has_lab = False
+"""
+
+
+@pytest.mark.parametrize(
+    "lab_steps",
+    [
+        {"a": "Up Down", "b": "Up Down", "c": "Up Down"},
+        {"a": "Up NONE", "b": "NONE NONE", "c": "Up Down"},
+        {"__init__": "Up Down", "a": "Up NONE", "b": "NONE NONE", "c": "NONE NONE"},
+    ],
+    ids=["a lab for each suite", "a lab that stays up", "a lab for the directory"],
+)
+def test_the_timeout_of_each_suites_tests_is_multiplied_once(tmp_path: Path, lab_steps: dict[str, str]) -> None:
+    (tmp_path / "lab_library.py").write_text(LAB_LIBRARY)
+    for name, steps in lab_steps.items():
+        setup, teardown = steps.split()
+        tests = "" if name == "__init__" else "*** Test Cases ***\nOne\n  No Operation\nTwo\n  No Operation\n"
+        (tmp_path / f"{name}.robot").write_text(
+            f"*** Settings ***\nLibrary  lab_library.py\nSuite Setup  {setup}\nSuite Teardown  {teardown}\n"
+            f"Test Timeout  1 minute\n{tests}"
+        )
+    robot.run(tmp_path, outputdir=tmp_path, log=None, report=None, stdout=io.StringIO())
+    tests = ExecutionResult(tmp_path / "output.xml").suite.all_tests
+    assert [(test.status, test.timeout) for test in tests] == [("PASS", "3 minutes")] * 6
 
 
 def test_wait_until_keyword_succeeds_waits_longer_each_time_and_a_number_of_retries_stays(tmp_path: Path) -> None:
