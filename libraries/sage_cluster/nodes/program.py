@@ -37,8 +37,8 @@ TYPE_CHECKING_PATTERN = re.compile(
 """Matches TYPE_CHECKING blocks and the import of that name. They are stripped, so that nodes need not import typing."""
 DOCSTRING_PATTERN = re.compile(r'^(?P<indent> *)"""(?P<text>[A-Z`].*?)"""$', re.MULTILINE | re.DOTALL)
 """Matches docstrings, including those of attributes. They are stripped, preserving line numbers."""
-COMMENT_LINE_PATTERN = re.compile(r'(""".*?""")|^ *# [^\n]*$', re.MULTILINE | re.DOTALL)
-"""Matches a line with only a comment, or as its group a long string, which stays. A command line has only 128 KiB."""
+COMMENT_PATTERN = re.compile(r'(""".*?""")|(?:^ *|  )# [^\n]*$', re.MULTILINE | re.DOTALL)
+"""Matches a comment, or as its group a long string, which stays. A command line has only 128 KiB."""
 LOADER_TEMPLATE = """
 import sys
 from importlib.machinery import ModuleSpec
@@ -157,7 +157,7 @@ def _collect_module_sources(module: str, source_by_module: dict[str, str]) -> No
         return
     source = TYPE_CHECKING_PATTERN.sub(lambda match: "\n" * match[0].count("\n"), load_node_sources()[module])
     source_by_module[module] = DOCSTRING_PATTERN.sub(
-        lambda match: f'{match["indent"]}""' + "\n" * match["text"].count("\n"), COMMENT_LINE_PATTERN.sub(r"\1", source)
+        lambda match: f'{match["indent"]}""' + "\n" * match["text"].count("\n"), COMMENT_PATTERN.sub(r"\1", source)
     )
     for imported_module, import_list in IMPORT_PATTERN.findall(source):
         candidate_submodules = [f"{imported_module}.{name}" for name in re.findall(r"\w+", import_list)]

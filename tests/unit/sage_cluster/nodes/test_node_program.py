@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from sage_cluster.errors import NodeError
+from sage_cluster.nodes import program
 from sage_cluster.nodes.answers import find_answer, parse_answer
 from sage_cluster.nodes.program import build_command_line, bundle_module_as_program
 from sage_cluster.on_node.deploy import deploy
@@ -72,6 +73,15 @@ def test_a_program_goes_without_the_words_for_its_readers_and_is_the_same(comman
         assert without_words(source) == without_words(whole), name
         assert source.count("\n") == whole.count("\n"), "a traceback would show the wrong line"
         assert len(source) < len(whole)
+
+
+@pytest.mark.slow
+def test_stripping_comments_cuts_no_string_in_any_module() -> None:
+    sent: dict[str, str] = {}
+    for name, whole in program.load_node_sources().items():
+        if not name.endswith(".__init__"):  # packages are sent empty
+            program._collect_module_sources(name, sent)
+            assert without_words(sent[name]) == without_words(whole), name
 
 
 def without_words(source: str) -> str:
