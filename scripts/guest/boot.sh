@@ -30,7 +30,7 @@ mkswap --quiet "$disks/swap.raw"
 
 status=0
 for boot in first second; do
-    timeout --foreground --kill-after=10 120m setpriv --pdeathsig KILL unshare --mount --net --pid --fork --kill-child \
+    timeout --foreground --kill-after=10 180m setpriv --pdeathsig KILL unshare --mount --net --pid --fork --kill-child \
         "$PWD/scripts/guest/boot.sh" --inside "$disks" "$results" </dev/null >>"$results/console.log" 2>&1 || true
     if [[ ! -s "$results/$boot.status" ]]; then
         echo "the job did not finish after the guest's $boot boot: see $results/console.log" >&2

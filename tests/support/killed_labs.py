@@ -49,7 +49,7 @@ def start(*arguments: str) -> subprocess.Popen[bytes]:
 
 def kill_when(process: subprocess.Popen[bytes], moment: Callable[[], bool]) -> None:
     """SIGKILL the process as soon as the moment has come, or after it has ended by itself."""
-    until = time.monotonic() + 20
+    until = time.monotonic() + 300  # in the guest of the slice `host`, a whole `up` can take half a minute
     try:
         while process.poll() is None and not moment():
             assert time.monotonic() < until, "the moment to kill never came"
