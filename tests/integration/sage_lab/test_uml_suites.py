@@ -14,6 +14,7 @@ from tests.support.robot_runs import ROOT, run_module
 pytestmark = [pytest.mark.lab, pytest.mark.smoke]
 
 NAME = "t-uml-suites"
+RUN_SECONDS = 1200  # only ends a hang: the suites have their own limits, which grow with the lab's slowdown
 TESTS = (
     "Cluster Starts On Clean Nodes",
     "Lab Can Simulate A Kernel Panic",
@@ -31,7 +32,7 @@ def test_a_cluster_starts_and_machines_break_on_kernels_of_their_own(tmp_path: P
     options += [word for test in TESTS for word in ("--test", test)]
     suites = ["robot/lifecycle.robot", "robot/machines.robot"]
     try:
-        done = run_module("robot", *options, *suites, cwd=ROOT, KEEP_LAB="1", **lab)
+        done = run_module("robot", *options, *suites, cwd=ROOT, seconds=RUN_SECONDS, KEEP_LAB="1", **lab)
     finally:
         sweep(NAME)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -61,8 +62,9 @@ def test_the_evidence_of_a_panic_has_the_console_and_the_journal_of_that_boot(tm
         pytest.skip(f"{uml.found}: {uml.fix}")
     (tmp_path / "case.robot").write_text(PANIC_SUITE)
     try:
+        lab = {"SAGE_LAB": NAME, "SAGE_LAB_PROVIDER": "uml"}
         done = run_module(
-            "robot", "-d", str(tmp_path), str(tmp_path / "case.robot"), cwd=ROOT, SAGE_LAB=NAME, SAGE_LAB_PROVIDER="uml"
+            "robot", "-d", str(tmp_path), str(tmp_path / "case.robot"), cwd=ROOT, seconds=RUN_SECONDS, **lab
         )
     finally:
         sweep(NAME)
