@@ -123,6 +123,9 @@ def test_a_password_in_ray_args_needs_hidden_command_lines(lab, config_manager):
             in_node = ["nsenter", f"--target={pid}", "--mount", "--pid", "--"]
             subprocess.run([*in_node, "mount", "-o", f"remount,hidepid={hidepid}", "/proc"], check=True)
 
+    def is_repair_refused():
+        return "--redis-password in worker.ray_args" in str(manager.operations.journal.last(50))
+
     def find_raylets():
         return [shell(lab, node, "pgrep -x raylet; true") for node in NODES]
 
@@ -152,7 +155,14 @@ def test_a_password_in_ray_args_needs_hidden_command_lines(lab, config_manager):
             assert "--redis-password" in command(config_manager, "restart", "--yes", status=1)
             assert find_raylets() == raylets
             shell(lab, "worker-1", f"kill -KILL {raylets[1]}")
-            wait_for(lambda: find_raylets()[1] not in ("", raylets[1]), True, 120)
+            wait_for(is_repair_refused, True, 120)
+            assert find_raylets()[1] == ""
+
+            mount_proc(2)
+            command(config_manager, "start", "--wait", "120")
+            raylet = find_raylets()[1]
+            shell(lab, "worker-1", f"kill -KILL {raylet}")
+            wait_for(lambda: find_raylets()[1] not in ("", raylet), True, 120)
         finally:
             mount_proc(0)
             manager.stop_cluster(wait=60)

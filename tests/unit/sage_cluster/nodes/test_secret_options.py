@@ -51,7 +51,8 @@ def test_a_password_is_refused_where_command_lines_are_readable(check, mounts):
     with pytest.raises(StartError, match=r"--redis-password in head\.ray_args .* remount,hidepid=2"):
         check(mounts, ["--redis-password"])
     assert check(mounts, []).raylet is None
-    assert check(mounts, ["--redis-password"], is_repair=True).raylet is None
+    with pytest.raises(StartError, match="--redis-password"):
+        check(mounts, ["--redis-password"], is_repair=True)
 
 
 @pytest.mark.parametrize("mode", ["2", "invisible", "noaccess"])
