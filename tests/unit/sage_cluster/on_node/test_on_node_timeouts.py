@@ -68,6 +68,7 @@ def test_setup_commands(spec, monkeypatch):
     monkeypatch.setattr(login_shell, "SETUP_TIMEOUT_SECONDS", SHORT_TIMEOUT)
     spec["setup_commands"] = [DELAY, "export READY=yes"]
     assert find_with_more_time(spec).environ["READY"] == "yes"
+    monkeypatch.setattr(login_shell, "SETUP_TIMEOUT_SECONDS", 2)  # the shell has to get as far as the commands
     monkeypatch.setenv("HANG", "yes")
     with pytest.raises(CannotError, match=f"setup_commands failed: {ADVICE}"):
         environment_of(spec)
