@@ -112,8 +112,7 @@ def render_known_hosts(nodes: Sequence[LabNode], host_key_by_node: Mapping[str, 
     lines = []
     for node in nodes:
         key_type, key = host_key_by_node[node.name].split()[:2]
-        host_names = f"{node.name},{node.name}-control,{node.cluster_address},{node.control_address}"
-        lines.append(f"{host_names} {key_type} {key}\n")
+        lines.append(f"{','.join(node.hosts)} {key_type} {key}\n")
     return "".join(lines)
 
 

@@ -44,6 +44,8 @@ class JobClient:
         no_proxy = ",".join(filter(None, (os.environ.get("no_proxy") or os.environ.get("NO_PROXY"), "127.0.0.1")))
         environ = {**os.environ, "RAY_ADDRESS": address, "RAY_API_SERVER_ADDRESS": address, "no_proxy": no_proxy}
         environ |= {"RAY_AUTH_MODE": "token" if self.token else "disabled", "PYTHONUNBUFFERED": "1"}
+        # A default login in ~/.netrc would replace the token, and the user's headers are for another cluster.
+        environ |= {"NETRC": os.devnull, "RAY_JOB_HEADERS": "{}"}
         if self.token:  # older Ray clients lack token support, so they need the explicit header
             environ |= {"RAY_AUTH_TOKEN": self.token, "RAY_JOB_HEADERS": json.dumps(self._auth_headers)}
         ray_command = [sys.executable, "-P", "-m", "ray.scripts.scripts", "job", subcommand, "--address", address]

@@ -109,6 +109,7 @@ def execute(name: str | None, with_index: bool, command: tuple[str, ...]) -> Non
       sage-lab exec -- pytest tests/integration
     """
     from sage_lab.lab import Lab
+    from sage_lab.own_variables import make_proxy_exceptions
 
     lab = Lab.attach(name)
     if with_index:
@@ -121,6 +122,8 @@ def execute(name: str | None, with_index: bool, command: tuple[str, ...]) -> Non
         relay.serve_in_child(call_on_host)
         os.environ["SAGE_FETCH_PREFIX"] = shlex.join(relay.command)
     lab.enter()
+    if lab.provider != "static":
+        os.environ.update(make_proxy_exceptions(lab.nodes))
     os.environ["SAGE_LAB"] = lab.name
     os.environ["SAGE_CONFIG"] = str(lab.config_path)
     os.environ["PATH"] = f"{sys.prefix}/bin:{os.environ.get('PATH', os.defpath)}"

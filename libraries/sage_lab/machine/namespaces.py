@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import ParamSpec, TypeVar
 
 from sage_lab.errors import LabError, NotRootError
-from sage_lab.machine import capabilities, detached, kernel, user_namespace
+from sage_lab.machine import capabilities, detached, kernel, ssh_settings, user_namespace
 
 Result = TypeVar("Result")
 Parameters = ParamSpec("Parameters")
@@ -53,12 +53,14 @@ def require_root(action: str, needed_capabilities: Sequence[str] = capabilities.
     capabilities.require_capabilities(action, needed_capabilities)
 
 
-def enter_lab_namespaces(netns_path: Path | None, hosts_file: Path, labs_directory: Path) -> None:
+def enter_lab_namespaces(
+    netns_path: Path | None, hosts_file: Path, labs_directory: Path, node_hosts: Sequence[str] = ()
+) -> None:
     """Move the calling thread into a lab's namespaces. Repeated calls are harmless.
 
     ``netns_path`` is the network namespace to join, if any. ``hosts_file`` is the file to mount as /etc/hosts. The
     thread gets its own mount namespace, in which everything below ``labs_directory`` is unmounted. Otherwise, that
-    namespace would keep the nodes' disks mounted and in use.
+    namespace would keep the nodes' disks mounted and in use. There, ssh's settings do not apply to ``node_hosts``.
 
     Raises LabError if /etc/hosts does not exist or the caller is not root.
     """
@@ -81,6 +83,7 @@ def enter_lab_namespaces(netns_path: Path | None, hosts_file: Path, labs_directo
         # The previous lab's file may have been deleted, and nothing can be mounted on a deleted file.
         kernel.umount(Path("/etc/hosts"), kernel.MNT_DETACH)
     kernel.mount(str(hosts_file), Path("/etc/hosts"), flags=kernel.MS_BIND)
+    ssh_settings.exempt_hosts(node_hosts, hosts_file.parent)
     _SavedNamespaces.host = host_namespaces
     if netns_path is not None:
         _join_network_namespace(netns_path)

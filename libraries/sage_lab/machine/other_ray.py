@@ -47,7 +47,9 @@ def install(release: str, lab_environment: str = sys.prefix) -> None:
             return
         python = sys.executable if lab_environment == sys.prefix else f"{lab_environment}/bin/python"
         commands.run([python, "-m", "venv", "--clear", str(directory)])
-        argv = [f"{directory}/bin/pip", "install", "--quiet", "--disable-pip-version-check", f"ray[default]=={release}"]
+        # With the user's PYTHONPATH, pip would leave out what is there, and the nodes would lack it.
+        pip = [f"{directory}/bin/python", "-I", "-m", "pip"]
+        argv = [*pip, "install", "--quiet", "--disable-pip-version-check", "--no-user", f"ray[default]=={release}"]
         result = commands.run_unchecked(argv, timeout=_INSTALL_TIMEOUT_SECONDS, environment=os.environ)
         if result.returncode != 0:
             shutil.rmtree(directory)

@@ -8,7 +8,7 @@ import shlex
 import socket
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from dataclasses import dataclass
@@ -86,6 +86,17 @@ class MachineSshClient:
         command_line = shlex.join(self._wrap_with_timeout_and_sudo(argv, root=root, user=user, timeout=timeout))
         with self._session_semaphore:
             return self._execute(user, command_line, argv, timeout, stdin)
+
+    def stream_lines(self, argv: Sequence[str]) -> Iterator[str]:
+        """Run a command as the login's user, and yield its lines until it ends. Raises NodeStateError, MachineError."""
+        settings = self.login_settings
+        channel = self._open_channel(settings.user, lambda transport: transport.open_session(timeout=settings.timeout))
+        try:
+            with channel:
+                channel.exec_command(shlex.join(["exec", *argv]))
+                yield from channel.makefile("r")
+        except (OSError, EOFError, paramiko.SSHException) as error:
+            raise self._make_unreachable_error(error) from error
 
     def open_tunnel(self, host: str, port: int) -> socket.socket:
         """Open an SSH tunnel through the machine to ``host:port``, and return a socket that the caller must close.

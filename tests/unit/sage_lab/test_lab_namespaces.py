@@ -22,6 +22,7 @@ def test_labs_on_a_disk_of_their_own_are_still_seen_by_who_enters_one(
 ) -> None:
     """Its configuration and its keys lie there; the disks of the nodes are dropped."""
     disk = tmp_path / "t-lab" / "layers" / "head"
+    disk.mkdir(parents=True)
     dropped: list[Path] = []
     monkeypatch.setattr(namespaces, "require_root", lambda *_: None)
     monkeypatch.setattr(namespaces, "_get_host_namespaces", lambda: namespaces.NamespaceDescriptors(0, 0))
