@@ -10,7 +10,7 @@ from traceback import walk_tb
 from robot.api import SkipExecution
 from robot.errors import ExecutionStatus  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_cluster import OperationResult
+from sage_cluster import ClusterStatus, OperationResult
 from sage_cluster.errors import SageError
 from sage_harness.context import Context
 from sage_harness.managers.choice import DEFAULT_MANAGER_MODULE, get_selected_manager
@@ -21,6 +21,7 @@ from sage_results.recording.verdict import (
     DeadlineError,
     InconclusiveError,
     InfraError,
+    WrongResultError,
 )
 
 TIMEOUT_MESSAGE_PATTERN = re.compile(
@@ -50,7 +51,7 @@ def classify_error(error: Exception) -> Exception:
 
 def make_operation_error(message: str, result: OperationResult) -> AssertionError:
     """Return an error with ``message`` for a failed operation: a DeadlineError if the managers report a timeout."""
-    timed_out = (isinstance(result, OperationResult) and result.timed_out) or _is_outside_timeout(result.message)
+    timed_out = has_timed_out(result) or _is_outside_timeout(result.message)
     return (DeadlineError if timed_out else AssertionError)(message)
 
 
@@ -65,14 +66,23 @@ def _is_outside_timeout(message: str) -> bool:
     return get_selected_manager() != DEFAULT_MANAGER_MODULE and bool(TIMEOUT_MESSAGE_PATTERN.search(message))
 
 
-def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_seconds: float) -> Exception:
+def has_timed_out(answer: object) -> bool:
+    """Return whether a status or an operation's result from the managers rests on a missed time limit."""
+    if isinstance(answer, ClusterStatus):
+        return any(node.timed_out for node in answer.nodes)
+    return isinstance(answer, OperationResult) and answer.timed_out
+
+
+def reclassify_if_cpu_starved(
+    error: Exception, starved_seconds: float, elapsed_seconds: float, *, follows_timeout: bool = False
+) -> Exception:
     """Convert a timeout error to InfraError if CPU starvation explains it. Other errors are returned unchanged.
 
     The failed step took ``elapsed_seconds``. For ``starved_seconds`` of that time, the lab got no CPU.
+    ``follows_timeout`` says that the step judged an answer that `has_timed_out`, so that any failed check counts.
     """
-    if not is_timeout_error(error) or starved_seconds < max(
-        MIN_CPU_STARVED_SECONDS, MIN_STARVED_FRACTION_OF_STEP * elapsed_seconds
-    ):
+    is_timeout = is_timeout_error(error) or (follows_timeout and type(error) in (AssertionError, WrongResultError))
+    if not is_timeout or starved_seconds < max(MIN_CPU_STARVED_SECONDS, MIN_STARVED_FRACTION_OF_STEP * elapsed_seconds):
         return error
     return make_starvation_error(error, starved_seconds, elapsed_seconds)
 
@@ -81,12 +91,14 @@ def make_starvation_error(error: Exception, starved_seconds: float, elapsed_seco
     """Return an InfraError that blames ``error`` on the time for which the lab got no CPU."""
     message = textwrap.indent(str(error), "    ")  # so that the verdict does not classify each part separately
     return InfraError(
-        f"a deadline was missed while this machine withheld the CPU from the lab for {starved_seconds:.1f} of "
+        f"a deadline was missed while the lab was starved of CPU for {starved_seconds:.1f} of "
         f"{elapsed_seconds:.1f} s; run it again without other load:\n{message}"
     )
 
 
-def reclassify_if_lab_failed(error: Exception, context: Context, start_time: float) -> Exception:
+def reclassify_if_lab_failed(
+    error: Exception, context: Context, start_time: float, *, follows_timeout: bool = False
+) -> Exception:
     """Return an InfraError if ``error`` occurred because the lab was removed or starved of CPU.
 
     Otherwise, return ``error`` unchanged. CPU starvation is measured from ``start_time``, a monotonic time.
@@ -96,8 +108,9 @@ def reclassify_if_lab_failed(error: Exception, context: Context, start_time: flo
             f"the lab {context.lab.name} was removed during the run; give each concurrent run its own SAGE_LAB:\n"
             f"{textwrap.indent(str(error), '    ')}"
         )
+    starved_seconds = context.stall_monitor.seconds_lost_since(start_time)
     return reclassify_if_cpu_starved(
-        error, context.stall_monitor.seconds_lost_since(start_time), time.monotonic() - start_time
+        error, starved_seconds, time.monotonic() - start_time, follows_timeout=follows_timeout
     )
 
 

@@ -156,7 +156,7 @@ class ExpectationKeywords(Component):
             killed_process_count = len(node.details.get("forced", []))
             allowed_kill_count = 1 if node.name == "head" else 0
             if killed_process_count > allowed_kill_count:
-                raise AssertionError(
+                raise DeadlineError(  # they outlasted cluster.stop_timeout
                     f"the processes killed on {node.name} were {killed_process_count}, "
                     f"should be {allowed_kill_count} at most"
                 )

@@ -263,7 +263,8 @@ class FaultKeywords(Component):
             for event in self.events("observed", since=start_time)
         ]
         if alarms:
-            raise AssertionError(f"the alarms during '{kind}' were {format_for_message(alarms)}, should be none")
+            # A starved node misses its heartbeats.
+            raise DeadlineError(f"the alarms during '{kind}' were {format_for_message(alarms)}, should be none")
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)

@@ -96,6 +96,7 @@ def build_node_status(node: RayNode, probe: ProbeResponse | SageError, node_tabl
             node_id=row["node_id"] if row else "",
             address=row["node_ip"] if row else "",
             problem=str(probe),
+            timed_out=probe.timed_out,
         )
     raylet = probe["raylet"]
     row = node_table.by_id.get(raylet["node_id"]) if raylet else None
@@ -121,6 +122,7 @@ def build_node_status(node: RayNode, probe: ProbeResponse | SageError, node_tabl
         warnings=tuple(f"{node.name}: {warning}" for warning in warnings),
         damaged_parts=damaged_parts,
         job_files=tuple(probe.get("job_files", ())),
+        timed_out=probe.get("ray_timed_out", False),
     )
 
 

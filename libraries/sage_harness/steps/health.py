@@ -10,6 +10,7 @@ from robot.api import logger
 from sage_cli.waiting import Deadline, poll
 from sage_cluster import ClusterStatus, NodeState
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
+from sage_harness.blame import has_timed_out
 from sage_harness.context import Context
 from sage_harness.waiting import (
     POLL_SECONDS,
@@ -19,6 +20,7 @@ from sage_harness.waiting import (
     wait_for_value,
     wait_until,
 )
+from sage_results.recording.verdict import DeadlineError
 
 HEALTHY_CLUSTER_TIMEOUT = timedelta(seconds=120)
 
@@ -98,7 +100,8 @@ def await_healthy(context: Context, timeout: timedelta = HEALTHY_CLUSTER_TIMEOUT
     status = context.cluster.status_cluster()
     if not status.healthy:
         states = {node.name: node.state.value for node in status.nodes}
-        raise AssertionError(f"the states were {format_for_message(states)}, should be running")
+        error_type = DeadlineError if has_timed_out(status) else AssertionError
+        raise error_type(f"the states were {format_for_message(states)}, should be running")
 
 
 def get_detection_seconds(context: Context) -> float:

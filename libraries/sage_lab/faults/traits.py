@@ -46,6 +46,8 @@ class Traits:
     place: Place = Place.ANY
     stays_down: bool = False
     """Whether a row with a workload, job or service heals the fault only after the work has ended."""
+    loads_cpu: bool = False
+    """Whether the fault keeps CPUs busy. A virtual machine's load then excuses no missed time limit."""
 
     @property
     def hits_one_actor(self) -> bool:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 from sage_lab import files
 from sage_lab.errors import LabError, ProvisionError
 from sage_lab.model import LabNode
+from sage_lab.providers.guest_load import Probe, probe_run_queue
 from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
 
 MANAGEMENT_SSH_PORT = 9922
@@ -63,6 +65,13 @@ class VmConnectionPool:
                 )
             )
         return self._connections[node.name, user]
+
+    def make_load_probes(self, nodes: Sequence[LabNode]) -> list[Probe]:
+        """Return a probe of each node's run queue. Each logs in by itself, so that its retries delay no command."""
+        if not self._management_port:  # under the cluster's SSH server, the probe would look like a test's leftover
+            return []
+        logins = [self.get_connection(node, "root").login_settings for node in nodes]
+        return [partial(probe_run_queue, MachineSshClient(login)) for login in logins]
 
     def add_known_hosts(self, nodes: Sequence[LabNode], host_keys: Sequence[str]) -> None:
         """Add the nodes' SSH host keys to the lab's known_hosts file.

@@ -13,6 +13,7 @@ from sage_apps.judge.judge import evaluate_history
 from sage_apps.services.serve_status import ServeStatus
 from sage_apps.workloads.runner import WorkloadRunner
 from sage_harness.blame import reclassify_if_cpu_starved
+from sage_harness.observers import starvation
 from sage_harness.observers.host_stall import StallMonitor
 from sage_lab.machine import cgroups
 from sage_results.recording.verdict import (
@@ -51,6 +52,21 @@ def test_a_missed_deadline_is_infra_only_when_the_lab_lost_much_time(message):
 @pytest.mark.parametrize("error", WRONG)
 def test_starvation_excuses_no_wrong_result(error):
     assert reclassify_if_cpu_starved(error, starved_seconds=59, elapsed_seconds=60) is error
+
+
+@pytest.mark.parametrize(("starved_seconds", "expected"), [(50, InfraError), (5, WrongResultError)])
+def test_a_state_that_rests_on_a_timeout_is_infra_only_under_starvation(starved_seconds, expected):
+    error = WrongResultError("the state of head was 'unreachable', should be 'running'")
+    assert type(reclassify_if_cpu_starved(error, starved_seconds, 60, follows_timeout=True)) is expected
+
+
+@pytest.mark.parametrize(("faults", "seconds"), [([], 7), (["frozen"], 7), (["cpu hog"], 2)])
+def test_the_load_inside_guests_counts_unless_the_test_asked_for_it(monkeypatch, faults, seconds):
+    lab = MagicMock(
+        **{"starved_seconds.return_value": 2, "watch_guest_load.return_value.count_seconds.return_value": 5}
+    )
+    monkeypatch.setattr(starvation, "active", lambda _: [MagicMock(**{"kind.value": name}) for name in faults])
+    assert starvation.StarvationMeter(lab).count_seconds() == seconds
 
 
 @pytest.mark.parametrize(

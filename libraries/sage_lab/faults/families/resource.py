@@ -9,6 +9,7 @@ from sage_lab.faults.kinds import SHORT_RANDOM_INJECTION, Family, Kind, Option, 
 from sage_lab.faults.means import OffNodeInjector, OnNodeInjector
 from sage_lab.faults.on_node.descriptor_faults import ExhaustedDescriptors
 from sage_lab.faults.on_node.resource_faults import CpuHog, MemoryHog
+from sage_lab.faults.traits import Traits
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 from sage_lab.providers.sshd import read_banner
@@ -62,6 +63,7 @@ KINDS = (
         ),
         needs=Capability.DEDICATED_MACHINE,
         at_random=SHORT_RANDOM_INJECTION,
+        traits=Traits(loads_cpu=True),
     ),
     Kind(
         "memory hog",

@@ -21,6 +21,7 @@ from sage_lab.providers import Capability, Provider, sshd
 from sage_lab.providers.container import runc
 from sage_lab.providers.container.network import make_mac_address
 from sage_lab.providers.container.provider import ContainerMachine, ContainerProvider
+from sage_lab.providers.guest_load import Probe
 from sage_lab.providers.uml.kernel import (
     DISK_IMAGE_NAME,
     KERNEL_ENV_VAR,
@@ -93,6 +94,12 @@ class UmlProvider(ContainerProvider):
         self.connection_pool = VmConnectionPool(
             directory, ssh_login_settings, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_COMMAND_PREFIX
         )
+
+    def get_cpu_wait_seconds(self) -> float:
+        return cgroups.read_cpu_stall_seconds(self._cgroup_name)
+
+    def make_load_probes(self) -> list[Probe]:
+        return self.connection_pool.make_load_probes(self.machines)
 
     def get_build_settings(self) -> Mapping[str, Any]:
         kernel_and_disk_paths = (get_kernel_path(), self.base_disk_path)

@@ -77,7 +77,7 @@ def detect_libvirt_driver(report: ProgressCallback) -> str:
     kvm_check = probe_kvm()
     if kvm_check.passed:
         return "kvm"
-    report(f"warning: {kvm_check.message}; the machines use slow software emulation: docs/labs.md#virtual-machines")
+    report(f"warning: {kvm_check.message}; the machines use slow software emulation: docs/vms.md#without-kvm")
     return "qemu"
 
 

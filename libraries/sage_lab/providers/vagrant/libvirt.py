@@ -7,14 +7,18 @@ import os
 import re
 import shlex
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Sequence
 from html import escape, unescape
 from pathlib import Path
+from statistics import fmean
 
 from sage_lab.errors import HostCommandError, LabError, LabNameError, NodeStateError
 from sage_lab.machine import commands
 from sage_lab.model import Completed, State
 
+_DELAY_SAMPLE_INTERVALS = 4
+"""Each reading of a delay costs a run of virsh."""
 _VIRSH_TIMEOUT_SECONDS = 60.0
 _SNAPSHOT_TIMEOUT_SECONDS = 300.0
 _UPLOAD_TIMEOUT_SECONDS = 1800.0
@@ -61,6 +65,16 @@ class Domain:
                 return "stopped"
             raise _make_virsh_error(result)
         return _NODE_STATE_BY_DOMAIN_STATE.get(result.stdout.strip(), "stopped")
+
+    def probe_cpu_delay(self, interval_seconds: float) -> Iterator[float]:
+        """Yield the share of time for which the machine's CPUs wait for the host's. Raises HostCommandError."""
+        earlier = None
+        while delays := re.findall(r"vcpu\.\d+\.delay=(\d+)", run_virsh("domstats", "--vcpu", self.name).stdout):
+            now, seconds = time.monotonic(), fmean(map(int, delays)) / 1e9
+            if earlier:
+                yield min(1.0, max(0.0, seconds - earlier[1]) / (now - earlier[0]))  # a new boot begins at zero
+            earlier = now, seconds
+            time.sleep(_DELAY_SAMPLE_INTERVALS * interval_seconds)
 
     def get_dhcp_address(self, network_prefix: str) -> str:
         """Return the machine's DHCP address in a network, or an empty string if it has none.

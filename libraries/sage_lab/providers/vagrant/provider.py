@@ -27,6 +27,7 @@ from sage_lab.migration import migrate_machine_settings
 from sage_lab.model import CONTROLLER_LAST_OCTET, Completed, LabNode, NodeHealth, list_topology_nodes
 from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
+from sage_lab.providers.guest_load import Probe
 from sage_lab.providers.vagrant import box, console_log, libvirt
 from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES, select_libvirt_driver
 from sage_lab.providers.vagrant.networks import ROLES as NETWORK_ROLES
@@ -145,6 +146,11 @@ class VagrantProvider(Provider):
 
     def controller_address(self) -> str:
         return f"{self._saved_settings['cluster']}.{CONTROLLER_LAST_OCTET}"
+
+    def make_load_probes(self) -> list[Probe]:
+        """Probe each machine inside, and from the host: an emulated machine cannot see what the host withholds."""
+        host_probes = [machine.domain.probe_cpu_delay for machine in self.machines]
+        return [*self.connection_pool.make_load_probes(self.machines), *host_probes]
 
     def save_snapshot(self, name: str) -> None:
         """Pause all machines, take a snapshot of each, and resume them."""
