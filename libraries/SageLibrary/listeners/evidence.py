@@ -21,6 +21,7 @@ from sage_harness.observers.evidence import (
     copy_config_and_supervisor_log,
     copy_event_logs,
 )
+from sage_harness.waiting import scale_seconds
 from sage_lab import Lab
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY
 from sage_results.recording.invocation import Invocation
@@ -156,6 +157,7 @@ class EvidenceListener:
             line=test.lineno or 0,
             step=failed_step,
             steps_digest=steps_digest,
+            slowdown=scale_seconds(1),
             tags=tuple(test.tags),
             rows=read_rows(test),
             rows_not_run=read_rows_not_run(test),

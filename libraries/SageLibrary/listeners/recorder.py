@@ -51,6 +51,7 @@ class OptionalTestFields(TypedDict, total=False):
     rows_not_run: tuple[str, ...]
     invocation: Invocation
     steps_digest: str
+    slowdown: float
 
 
 class RunRecorder:

@@ -73,6 +73,8 @@ class RecordedTest:
     """The rows of a table that were not run, each with the reason."""
     steps_digest: str = ""
     """A digest of the test's steps as they are written, which tells whether it was edited between two runs."""
+    slowdown: float = 1.0
+    """The slowdown of the lab that the test ran on."""
 
     @classmethod
     def from_recording(
@@ -247,6 +249,7 @@ def _test_as_dict(test: RecordedTest) -> dict[str, Any]:
         "outcome": test.outcome.value,
         "message": test.message,
         "seconds": round(test.seconds, 3),
+        "slowdown": test.slowdown,
         "states": [
             {"node": observation.node, "state": observation.state, "at": to_relative_time(observation.at)}
             for observation in recording.observations

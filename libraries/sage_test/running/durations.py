@@ -1,7 +1,8 @@
 """Estimate how long tests will take.
 
 An estimate comes from an earlier local run if there is one, or else from the measurements bundled with the package.
-Without either, it is guessed from the test's tags.
+Without either, it is guessed from the test's tags. Durations are those on a lab without a slowdown, unless they say
+otherwise.
 
 `python -m sage_test.running.durations results` copies the local measurements into the bundled file.
 """
@@ -11,18 +12,25 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
 from robot.model import TestCase  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_lab.errors import LabError
+from sage_lab.slowdown import read_slowdown_factor
+from sage_lab.state import default_name, get_lab_directory
 from sage_results.recording.run import RECORDINGS_FILE_NAME
 from sage_results.recording.verdict import Outcome
 
 BUNDLED_DURATIONS_FILE = Path(__file__).with_name("measured-seconds.json")
 ESTIMATED_SECONDS_BY_TAG = {"quick": 5.0, "slow": 600.0}
 DEFAULT_ESTIMATE_SECONDS = 40.0
+TIME_PER_SLOWDOWN = 4.0
+"""How much longer tests take for each step of a lab's slowdown. A slowdown of 1 leaves fast machines a margin, and slow
+nodes also compete for the host."""
 DurationsByTest = dict[tuple[str, str], float]
 """Test durations in seconds. Each key consists of the suite's short name and the test's name."""
 
@@ -38,6 +46,18 @@ class DurationEstimate:
     seconds: float
     known: bool
     measured: bool = True
+
+
+def estimate_time_factor(slowdown: float) -> float:
+    """Return how many times longer tests take on a lab with this slowdown."""
+    return 1 + TIME_PER_SLOWDOWN * (slowdown - 1)
+
+
+def read_slowdown_of_next_lab() -> float:
+    """Return the slowdown of the lab that a run would use, or 1 if that lab is not up."""
+    with suppress(LabError, OSError):
+        return read_slowdown_factor(get_lab_directory(default_name()))
+    return 1.0
 
 
 def find_recording_files(directory: Path) -> list[Path]:
@@ -58,7 +78,8 @@ def read_recorded_durations(files: Iterable[Path]) -> DurationsByTest:
                 durations = (
                     durations_when_passed if test["outcome"] == Outcome.PASSED.value else durations_when_not_passed
                 )
-                durations[test["suite"].rpartition(".")[2], test["name"]] = float(test["seconds"])
+                factor = estimate_time_factor(test.get("slowdown", 1.0))
+                durations[test["suite"].rpartition(".")[2], test["name"]] = test["seconds"] / factor
         except (ValueError, KeyError, TypeError, AttributeError):
             continue
     return durations_when_not_passed | durations_when_passed

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import textwrap
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from robot import result
@@ -17,8 +17,10 @@ from sage_test.running.durations import (
     DurationEstimate,
     DurationsByTest,
     estimate_duration,
+    estimate_time_factor,
     format_duration,
     format_test_count,
+    read_slowdown_of_next_lab,
 )
 from sage_test.running.robot_options import build_suite, make_robot_options, make_table_options
 from sage_test.running.rows import make_row_and_repeat_options
@@ -73,7 +75,8 @@ def plan_tests(
         listeners.append(printer)
     settings["Listeners"] = listeners
     dry_run_result = suite.run(settings)
-    return [_make_planned_test(test, argument_collector, durations) for test in dry_run_result.suite.all_tests]
+    factor = estimate_time_factor(read_slowdown_of_next_lab())
+    return [_make_planned_test(test, argument_collector, durations, factor) for test in dry_run_result.suite.all_tests]
 
 
 def list_character_problems(paths: Sequence[str | Path]) -> list[str]:
@@ -85,8 +88,9 @@ def list_character_problems(paths: Sequence[str | Path]) -> list[str]:
 
 
 def _make_planned_test(
-    test: result.TestCase, argument_collector: ArgumentCollector, durations: DurationsByTest
+    test: result.TestCase, argument_collector: ArgumentCollector, durations: DurationsByTest, time_factor: float
 ) -> PlannedTest:
+    estimate = estimate_duration(durations, test)
     argument_values = dict.fromkeys(
         normalize_case_and_spaces(part)
         for cell in argument_collector.arguments_by_test[test.full_name]
@@ -106,7 +110,7 @@ def _make_planned_test(
                 ]
             )
         ),
-        estimate_duration(durations, test),
+        replace(estimate, seconds=estimate.seconds * time_factor),
         "" if test.passed or test.skipped else test.message,
         tuple(dict.fromkeys(argument_collector.fault_workload_pairs[test.full_name])),
     )

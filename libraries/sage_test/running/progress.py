@@ -22,6 +22,7 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 from robot.output import Message  # type: ignore[import-untyped]  # it has no type hints
 from robot.output.console import BaseConsole  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_harness.waiting import scale_seconds
 from sage_results.recording.metadata import read_rows_not_run
 from sage_results.recording.progress import CONTROLLER_LABEL
 from sage_results.recording.text import to_console_text
@@ -30,10 +31,12 @@ from sage_results.report.colours import get_state_colour
 from sage_results.report.summary import FinishedTest, format_outcome_counts
 from sage_test.running.durations import (
     estimate_duration,
+    estimate_time_factor,
     find_recording_files,
     format_duration,
     format_test_count,
     read_recorded_durations,
+    read_slowdown_of_next_lab,
 )
 
 if TYPE_CHECKING:
@@ -71,6 +74,7 @@ class ProgressTracker:
         self._expected_test_end_time = 0.0
         """The monotonic time at which the running test is expected to end."""
         self._outcomes: list[Outcome] = []
+        self.slowdown = 1.0
 
     @property
     def time_estimate_text(self) -> str:
@@ -79,15 +83,20 @@ class ProgressTracker:
             return f"{format_test_count(self._test_count)}; no time estimate until they have run here once"
         return (
             f"{format_test_count(self._test_count)}, "
-            f"about {format_duration(sum(self._pending_test_durations.values()))} minutes{self._unmeasured_tests_note}"
+            f"about {format_duration(self._pending_seconds)} minutes{self._unmeasured_tests_note}"
         )
+
+    @property
+    def _pending_seconds(self) -> float:
+        return sum(self._pending_test_durations.values()) * estimate_time_factor(self.slowdown)
 
     @property
     def elapsed_time_text(self) -> str:
         return format_duration(time.monotonic() - self._start_time)
 
     def record_test_start(self, test: running.TestCase) -> None:
-        self._expected_test_end_time = time.monotonic() + self._pending_test_durations.pop(test.full_name, 0.0)
+        seconds = self._pending_test_durations.pop(test.full_name, 0.0) * estimate_time_factor(self.slowdown)
+        self._expected_test_end_time = time.monotonic() + seconds
 
     def record_test_end(self, test: result.TestCase) -> None:
         self._expected_test_end_time = 0.0
@@ -102,9 +111,7 @@ class ProgressTracker:
         )
         if not self._has_measurements:
             return text
-        seconds_left = max(0.0, self._expected_test_end_time - time.monotonic()) + sum(
-            self._pending_test_durations.values()
-        )
+        seconds_left = max(0.0, self._expected_test_end_time - time.monotonic()) + self._pending_seconds
         return f"{text}, about {format_duration(seconds_left)} to go{self._unmeasured_tests_note}"
 
 
@@ -136,6 +143,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             self._tracker = ProgressTracker(
                 data.all_tests, Path(results_directory) if self.shows_time_estimate else None, startup_seconds
             )
+            self._tracker.slowdown = read_slowdown_of_next_lab()
             if self.shows_time_estimate:
                 self._print(Text(self._tracker.time_estimate_text, style="dim"))
             if self._rich_console.is_terminal and not self._rich_console.is_dumb_terminal:
@@ -157,6 +165,10 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
     def start_test(self, data: running.TestCase, result: result.TestCase) -> None:
         del result
         self._current_test, self._test_start_time, self._keyword_depth = data.name, time.monotonic(), 0
+        if (slowdown := scale_seconds(1)) > self._tracker.slowdown:  # a new lab is measured in the suite's setup
+            self._tracker.slowdown = slowdown
+            if self.shows_time_estimate:
+                self._print(Text(f"with a slowdown of {slowdown:g}: {self._tracker.time_estimate_text}", style="dim"))
         self._tracker.record_test_start(data)
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:

@@ -78,6 +78,18 @@ def test_no_time_is_announced_that_nobody_measured(
 
 
 @pytest.mark.parametrize(
+    ("recorded_on", "now", "minutes"), [(1, 1, "1:00"), (1, 6, "21:00"), (6, 1, "0:02"), (6, 6, "1:00")]
+)
+def test_the_estimate_knows_the_slowdown_of_both_labs(fails_once, tmp_path, recorded_on, now, minutes):
+    test = next(running.TestSuite.from_file_system(fails_once).all_tests)
+    recorded = {"suite": "Once", "name": test.name, "seconds": 60.01, "outcome": "passed", "slowdown": recorded_on}
+    (tmp_path / "recordings.json").write_text(json.dumps({"results": [recorded]}))
+    tracker = ProgressTracker([test], tmp_path)
+    tracker.slowdown = now
+    assert tracker.time_estimate_text == f"1 test, about {minutes} minutes"
+
+
+@pytest.mark.parametrize(
     ("arguments", "words"),
     [
         (("run", "nowhere.robot"), "'nowhere.robot' does not exist"),
