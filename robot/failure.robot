@@ -16,6 +16,7 @@ Test Timeout      5 minutes
 Test Tags    failure
 ...          orchestration
 ...          destructive
+...          minimal-ray
 ...          may-skip:power
 ...          may-skip:unplug
 ...          may-skip:freeze
@@ -54,14 +55,6 @@ Briefly Suspended Processes Are Reported And Not Killed
     # FAULT    TARGET    LASTING    REASON    NOTICED
     raylet stopped    worker-1    5 s    its raylet hangs    noticed=3 s
     gcs stopped    the head    5 s    its gcs hangs    noticed=3 s
-
-Raylets And The Dashboard Are Restarted After They Exit
-    [Documentation]    All workers' raylets unregister at the same time. Ray can run without the dashboard.
-    [Tags]    may-skip:dashboard
-    [Template]    Fault Should Be Repaired
-    # FAULT    TARGET    LASTING    NOTICED    REPAIRED
-    raylet terminated    all workers    0 s    noticed=2 s    repaired=60 s
-    dashboard killed    the head    0 s    noticed=1 s    repaired=45 s
 
 Node Is Repaired After Its Temp Dir Is Emptied
     [Documentation]    Ray's processes run on, but no new task can start without their sockets.
@@ -202,6 +195,14 @@ Clock Jump Raises No Alarm
     [Template]    Fault Should Raise No Alarm
     # FAULT    TARGET    LASTING
     clock jumped    one worker    4 s
+
+Raylets And The Dashboard Are Restarted After They Exit
+    [Documentation]    All workers' raylets unregister at the same time. Ray can run without the dashboard.
+    [Tags]    may-skip:dashboard    -minimal-ray
+    [Template]    Fault Should Be Repaired
+    # FAULT    TARGET    LASTING    NOTICED    REPAIRED
+    raylet terminated    all workers    0 s    noticed=2 s    repaired=60 s
+    dashboard killed    the head    0 s    noticed=1 s    repaired=45 s
 
 Worker Is Repaired After An Outage That Exceeds Ray's Timeout
     [Documentation]    Ray calls a node DEAD after about a minute of silence; when it is back, it is started again.

@@ -1,6 +1,7 @@
 *** Settings ***
 Documentation     A cluster of one head and two workers starts, is inspected, stops, restarts and is cleaned up.
-...               Every test sets up the state that it needs, so each also runs alone.
+...               Every test sets up the state that it needs, so each also runs alone. On a slow lab, only the tests
+...               with -minimal-ray get Ray's dashboard, monitors and client server; they share one start.
 
 Resource          ../resources/cluster.resource
 
@@ -8,7 +9,7 @@ Suite Setup       Bring The Lab Up Without A Supervisor
 Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Timeout      3 minutes
 
-Test Tags         lifecycle    service    may-skip:managers
+Test Tags         lifecycle    service    minimal-ray    may-skip:managers
 
 
 *** Test Cases ***
@@ -30,22 +31,10 @@ Starting Twice Changes Nothing
     ${after}=    Get Ray Session
     Should Be Equal    ${after}    ${before}
 
-Status Agrees With Ray And With The Running Processes
-    [Documentation]    The managers' status, Ray's own answer and every node's process table agree.
-    [Tags]    smoke    core
-    Given The Cluster Is Running
-    Then The Whole Cluster Should Be Running
-    And Every Node Should Be As Configured
-
 A Task Runs On Every Node
     [Tags]    core
     Given The Cluster Is Running
     Then A Task Should Run On Nodes    @{NODES}
-
-Dashboard Answers
-    [Tags]    may-skip:dashboard
-    Given The Cluster Is Running
-    Then The Dashboard Should Answer
 
 Conda Environment Is Activated Where Configured
     Given The Cluster Is Running
@@ -83,16 +72,6 @@ Cluster Starts After All Its Processes Were Killed
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}
 
-Stop Leaves Nothing Behind
-    [Tags]    smoke    core
-    Given The Cluster Is Running
-    ${session}=    Get Ray Session
-    When Stop The Cluster
-    Then The Operation Should Succeed
-    And No Process Should Have Been Killed
-    And Every Node Should Be Clean
-    And Ray Session Logs Should Be Archived    ${session}    @{NODES}
-
 Stop Ends Nothing But The Cluster
     [Documentation]    The same user also runs another cluster, a reader of Ray's log and an editor of Ray's source.
     Given The Cluster Is Running
@@ -102,6 +81,28 @@ Stop Ends Nothing But The Cluster
     And The Operation Should Succeed
     And Node Should Be    worker-1    stopped
     [Teardown]    Remove Unrelated Processes From Node    worker-1
+
+Dashboard Answers
+    [Tags]    may-skip:dashboard    -minimal-ray
+    Given The Cluster Is Running
+    Then The Dashboard Should Answer
+
+Status Agrees With Ray And With The Running Processes
+    [Documentation]    The managers' status, Ray's own answer and every node's process table agree.
+    [Tags]    smoke    core    -minimal-ray
+    Given The Cluster Is Running
+    Then The Whole Cluster Should Be Running
+    And Every Node Should Be As Configured
+
+Stop Leaves Nothing Behind
+    [Tags]    smoke    core    -minimal-ray
+    Given The Cluster Is Running
+    ${session}=    Get Ray Session
+    When Stop The Cluster
+    Then The Operation Should Succeed
+    And No Process Should Have Been Killed
+    And Every Node Should Be Clean
+    And Ray Session Logs Should Be Archived    ${session}    @{NODES}
 
 The Head Starts And Stops Alone
     Given The Cluster Is Stopped

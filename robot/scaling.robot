@@ -12,6 +12,7 @@ Test Timeout      4 minutes
 
 Test Tags    scaling
 ...          orchestration
+...          minimal-ray
 ...          may-skip:managers
 ...          may-skip:power
 ...          may-skip:unplug

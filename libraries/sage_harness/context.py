@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -27,14 +28,15 @@ from sage_harness.membership import ClusterMachines, ClusterMembership
 from sage_harness.not_checked import Omissions
 from sage_harness.observers.host_stall import StallMonitor
 from sage_harness.observers.process_table import RayStateByNode, snapshot_nodes
-from sage_harness.observers.ray_watch import RayNodeMonitor, query_lab_nodes_from_dashboard
+from sage_harness.observers.ray_watch import QUERY_TIMEOUT_SECONDS, RayNodeMonitor, query_lab_nodes
 from sage_harness.observers.residue_check import ResidueCheck
 from sage_harness.observers.row_recorder import RowRecorder
+from sage_harness.observers.starvation import StarvationMeter
 from sage_harness.observers.timeline import Timeline
 from sage_harness.settings.odd_configuration import NO_RANDOMIZATION_SEED, randomize_config
 from sage_harness.vocabulary.target import Target
-from sage_harness.waiting import set_slowdown
-from sage_lab import Lab
+from sage_harness.waiting import scale_seconds, set_slowdown
+from sage_lab import Lab, own_variables
 from sage_lab.faults import Fault
 
 TOKEN_MODE_ASSIGNMENT = "RAY_AUTH_MODE=token"  # noqa: S105 - Ray's switch, not a token
@@ -87,11 +89,14 @@ class Context:
         """The faults that keep their nodes off until the work of the current row has ended."""
         self.ssh_faults: list[Fault] = []
         """The faults of SSH that keywords have injected. Some may have been healed since."""
+        self.minimal_ray: dict[str, tuple[object, object]] = {}
+        """The suite's own value and the current one of each key that is changed for a minimal Ray."""
         self._lab: Lab | None = None
         self._cluster: ClusterManager | None = None
         self._membership: ClusterMembership | None = None
         self._stall_monitor: StallMonitor | None = None
-        self._ray_node_monitor: RayNodeMonitor | None = None
+        self._attachments = ExitStack()
+        """Ends whatever lasts only while a lab is attached."""
         self._saved_config = self._initial_config = b""
         self._config_backup: ConfigBackup | None = None
 
@@ -184,6 +189,8 @@ class Context:
         start_host_namespace_thread()
         lab.enter()
         self._lab = lab
+        if lab.provider != "static":
+            self._attachments.enter_context(own_variables.set_aside(lab.nodes))
         set_slowdown(lab.slowdown)
         self.lab_description = f"{lab.name} ({lab.summary()}): {', '.join(node.name for node in lab.nodes)}"
         self.lab_environment = make_lab_environment(lab)
@@ -209,12 +216,16 @@ class Context:
         node_names_by_address = {
             address: node.name for node in lab.nodes for address in (node.cluster_address, node.name)
         }
-        if self._cluster.config.get("head.dashboard") is not False:
-            query_ray_nodes = partial(query_lab_nodes_from_dashboard, lab, self._cluster.config)
-            self._ray_node_monitor = RayNodeMonitor(query_ray_nodes, node_names_by_address, self.timeline.ray.append)
-            self._ray_node_monitor.start()
-        self._stall_monitor = StallMonitor(lab.starved_seconds)
-        self._stall_monitor.start()
+        ray_node_monitor = RayNodeMonitor(
+            partial(query_lab_nodes, lab, self._cluster.config, scale_seconds(QUERY_TIMEOUT_SECONDS)),
+            node_names_by_address,
+            self.timeline.ray.append,
+        )
+        starvation = self._attachments.enter_context(closing(StarvationMeter(lab)))
+        self._stall_monitor = StallMonitor(starvation.count_seconds)
+        for monitor in (ray_node_monitor, self._stall_monitor):
+            monitor.start()
+            self._attachments.callback(monitor.stop)
 
     def allow_disk_growth(self) -> None:
         """Make the leak check ignore growing disk usage on the nodes until the current test or suite ends."""
@@ -282,7 +293,7 @@ class Context:
 
         The copy saved by `save_configuration` is reset too.
         """
-        self._saved_config = self._initial_config
+        self._saved_config, self.minimal_ray = self._initial_config, {}
         self.restore_configuration()
 
     def stop_supervisor(self) -> None:
@@ -304,12 +315,10 @@ class Context:
             backup.restore()
         if self._cluster:
             self._cluster.close()
-        for monitor in (self._ray_node_monitor, self._stall_monitor):
-            if monitor:
-                monitor.stop()
+        self._attachments.close()
         if self._lab:
             self._lab.disconnect()
-        self._lab = self._cluster = self._membership = self._ray_node_monitor = self._stall_monitor = None
+        self._lab = self._cluster = self._membership = self._stall_monitor = None
         set_slowdown(1.0)
 
     def _skip_unless_manager_has(self, attribute_name: str) -> None:

@@ -14,11 +14,13 @@ MAY_SKIP_TAG = "may-skip"
 """Declares every gap of a test. ``may-skip:NAME`` declares only the gaps with that name."""
 DEDICATED_MACHINE_TAG = "needs:dedicated"
 """Marks a test whose own commands change more of a node than the lab's Ray and directories."""
+MINIMAL_RAY_TAG = "minimal-ray"
+"""Marks a test that needs none of Ray's optional servers and packages. A slow lab then runs it without them."""
 MANAGERS_GAP, SUPERVISOR_GAP, DASHBOARD_GAP = "managers", "supervisor", "dashboard"
 FIX_BY_GAP = {
     MANAGERS_GAP: "test sage-cluster, the default of MANAGERS",
     SUPERVISOR_GAP: "test sage-cluster with recovery.enabled",
-    DASHBOARD_GAP: "leave head.dashboard on",
+    DASHBOARD_GAP: f"leave head.dashboard on, and remove any tag '{MINIMAL_RAY_TAG}'",
 }
 
 

@@ -10,6 +10,7 @@ from robot.api.deco import keyword
 from sage_apps.driver import Driver, ProgramProgress, ProgramResult
 from sage_cli.data import find_data_path
 from sage_harness.context import Context
+from sage_harness.observers.ray_watch import list_alive_nodes
 from sage_harness.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
 from sage_harness.vocabulary.node_name import NodeName
 from sage_harness.waiting import NO_WAIT, await_value, choose_error_type, format_for_message, scale_seconds
@@ -20,6 +21,7 @@ from SageLibrary.tags import CHECK_TAG
 DRIVER_SCRIPTS_DIRECTORY = "resources/jobs"
 DRIVER_RUN_TIMEOUT_SECONDS = 90.0
 DRIVER_START_TIMEOUT_SECONDS = 60.0
+GCS_TIMEOUT_SECONDS = 30.0
 DEFAULT_ANSWER_TIMEOUT = timedelta(seconds=DRIVER_RUN_TIMEOUT_SECONDS)
 
 
@@ -42,22 +44,23 @@ class DriverScriptKeywords(Component):
 
     @keyword(tags=[CHECK_TAG])
     def live_ray_nodes_should_be(self, *nodes: NodeName, within: timedelta = NO_WAIT) -> None:
-        """Fails unless a Ray driver on the head sees exactly these nodes alive. ``within`` is how long to wait.
+        """Fails unless Ray's GCS lists exactly these nodes as alive. ``within`` is how long to wait.
 
         | Live Ray Nodes Should Be | head | worker-1 | worker-2 |
         """
-        addresses_by_name = {node.name: node.cluster_address for node in self.context.lab.nodes}
+        lab, config = self.context.lab, self.context.cluster.config
 
-        def list_live_addresses() -> list[str]:
-            hosts = json.loads(self.run_driver_script("nodes_alive.py").splitlines()[-1])
-            return sorted(addresses_by_name.get(host, host) for host in hosts)
+        def list_live_nodes() -> list[str]:
+            try:
+                return list_alive_nodes(lab, config, scale_seconds(GCS_TIMEOUT_SECONDS))
+            except OSError as error:
+                error_type = DeadlineError if isinstance(error, TimeoutError) else AssertionError
+                raise error_type(f"Ray at {get_gcs_address(self.context)} does not list its nodes: {error}") from error
 
-        expected_addresses = sorted(self.context.lab.node(node).cluster_address for node in nodes)
-        live_addresses = await_value(list_live_addresses, expected_addresses, within, retry_on=_DRIVER_ERRORS)
-        if live_addresses != expected_addresses:
+        expected = sorted(map(str, nodes))
+        if (live := await_value(list_live_nodes, expected, within, retry_on=(AssertionError,))) != expected:
             raise choose_error_type(within)(
-                f"the live Ray nodes were {format_for_message(sorted(live_addresses))}, "
-                f"should be {format_for_message(expected_addresses)}"
+                f"the live Ray nodes were {format_for_message(live)}, should be {format_for_message(expected)}"
             )
 
     @keyword(tags=[CHECK_TAG])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from functools import partial
 
-from robot.api import TypeInfo, logger
+from robot.api import logger
 from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
@@ -18,6 +18,7 @@ from sage_harness.labs import keep_lab, lab_choice
 from sage_harness.settings import lean_ray
 from sage_harness.settings.odd_configuration import NO_RANDOMIZATION_SEED
 from sage_harness.steps.handover import can_take_over_cluster
+from sage_harness.steps.ray_size import configure_ray, may_reduce_ray
 from sage_harness.vocabulary.node_name import NodeName
 from sage_harness.waiting import scale_seconds
 from sage_lab import Capability
@@ -62,6 +63,10 @@ class LabKeywords(ApplicationComponent):
         With ``lean=True``, Ray starts faster because it runs without its log and autoscaler monitors, metrics and
         prestarted worker processes, and collects garbage rarely. Do not use it to test an application.
 
+        On a lab with a slowdown of 2 or more, a test with the tag ``minimal-ray`` gets a lean Ray that also lacks the
+        dashboard, the client server and the packages of ``ray[default]``. A running cluster is restarted whenever the
+        next test needs the other kind, so keep tests of one kind together.
+
         With ``shared=True``, a nested suite whose tests all pass leaves its cluster running. The next suite stops that
         cluster, unless it is also shared and finds every node running with its own settings.
 
@@ -69,7 +74,7 @@ class LabKeywords(ApplicationComponent):
         - ``WORKER_COUNT``: the default for ``workers``, normally 2.
         - ``CONFIGURATION``: the seed for the cluster's random ports, directories and sizes, as shown on the console, or
           ``documented`` for Ray's defaults.
-        - ``FULL_RAY``: ``true`` runs an ordinary Ray in spite of ``lean=True``.
+        - ``FULL_RAY``: ``true`` runs an ordinary Ray in spite of ``lean=True`` and ``minimal-ray``.
         - ``RAY_ENVIRONMENT``: ``NAME=value``, added to Ray's environment on all nodes. ``RAY_AUTH_MODE=token`` makes
           ``sage-cluster`` start the cluster with a token, which only a lab of existing machines has anyway.
 
@@ -108,9 +113,10 @@ class LabKeywords(ApplicationComponent):
         self.skip_if_test_would_harm_neighbours()
         previous_config = self.context.lab.config_path.read_bytes() if self._is_cluster_left_running else None
         self.context.restore_initial_configuration()
-        is_own_manager = hasattr(self.context.cluster, "operations")  # other managers know neither option
-        if lean and is_own_manager and not _is_full_ray_requested():
+        is_own_manager = hasattr(self.context.cluster, "operations")  # other managers cannot share a cluster
+        if lean and may_reduce_ray(self.context):
             self._make_ray_lean()
+        configure_ray(self.context)
         self._sharing_suite = (
             (self._active_suite_count, len(self.context.failures))
             if shared and is_own_manager and not self.session.warm
@@ -241,11 +247,3 @@ class LabKeywords(ApplicationComponent):
             return
         if not result.success:
             logger.warn(f"the cluster could not be stopped everywhere:\n{result.message}")
-
-
-def _is_full_ray_requested() -> bool:
-    value = BuiltIn().get_variable_value("${FULL RAY}", "false") if BuiltIn().robot_running else "false"
-    is_requested = TypeInfo.from_type(bool).convert(value)
-    if not isinstance(is_requested, bool):
-        raise ValueError(f"FULL_RAY was '{value}', should be true or false")  # noqa: TRY004 - Robot passes other text on
-    return is_requested

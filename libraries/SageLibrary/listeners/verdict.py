@@ -15,6 +15,7 @@ from robot.libraries.BuiltIn import BuiltIn
 from robot.utils import ErrorDetails
 
 from sage_harness.blame import reclassify_if_lab_failed
+from sage_harness.steps.ray_size import needs_other_ray
 from sage_lab import Lab
 from sage_lab.faults import Origin
 from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
@@ -22,6 +23,7 @@ from sage_results.recording.row_result import RowResult, write_rows
 from sage_results.recording.rows import add_row_labels, format_row_label
 from sage_results.recording.verdict import (
     SUITE_MISTAKE_PATTERN,
+    TEST_NOT_RUN_PATTERN,
     DeadlineError,
     InconclusiveError,
     InfraError,
@@ -74,7 +76,9 @@ class VerdictListener:
 
     def start_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
         """Take a snapshot of the nodes before a cluster operation, unless the previous snapshot is still valid."""
-        if OPERATION_TAG in keyword.tags and self._context.has_lab:
+        if needs_other_ray(self._context):  # the keyword first restarts the cluster
+            self._operation_verifier.discard_snapshot()
+        elif OPERATION_TAG in keyword.tags and self._context.has_lab:
             self._operation_verifier.record_state_before_operation()
 
     def end_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
@@ -107,7 +111,8 @@ class VerdictListener:
         if BuiltIn().dry_run_active:
             return
         _restore_failure_unless_known_bug(result)
-        has_lab = self._began_with_lab and self._context.has_lab
+        # After Ctrl-C, the remaining tests have not touched the nodes, and a check for each would delay the end.
+        has_lab = self._began_with_lab and self._context.has_lab and not TEST_NOT_RUN_PATTERN.match(result.message)
         try:
             rows = self._context.rows.pop_finished()
             write_rows(result, self._setup_rows[-1:] if result.message.startswith(SETUP_FAILURE_PREFIX) else rows)

@@ -15,7 +15,6 @@ import threading
 import time
 from collections.abc import Callable
 from http import HTTPStatus
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +22,7 @@ from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
 from sage_cluster.state.auth_token import read_token
 from sage_harness.observers.dashboard import connect_to_dashboard
+from sage_harness.observers.gcs_nodes import fetch_nodes_from_gcs
 from sage_harness.waiting import scale_seconds
 from sage_lab import Lab, LabError
 from sage_lab.model import LOOPBACK_ADDRESS
@@ -35,7 +35,7 @@ NODES_API_PATH = "/api/v0/nodes?detail=1&limit=10000"
 USER_AGENT = f"Python-urllib/{sys.version_info.major}.{sys.version_info.minor}"
 """The User-Agent header of the node queries. Reports use it to recognise the queries in the dashboard's log."""
 NODE_QUERY_ERRORS = (OSError, http.client.HTTPException, ValueError, KeyError, TypeError, ConfigError, LabError)
-"""The errors that a query raises if the dashboard is disabled or not up yet, or the configuration is invalid."""
+"""The errors that a query raises if Ray is not up, or the configuration is invalid."""
 
 
 def query_nodes(
@@ -49,16 +49,24 @@ def query_nodes(
         return _fetch_nodes_from_dashboard(connection, f"{address}:{port}", token)
 
 
-def query_lab_nodes_from_dashboard(
+def query_lab_nodes(
     lab: Lab, config: ConfigManager, timeout_seconds: float = QUERY_TIMEOUT_SECONDS
 ) -> list[dict[str, Any]]:
-    """Fetch the list of nodes from Ray's dashboard, using the configured address and token.
+    """Fetch the list of nodes from Ray's dashboard or, if that is off, from the GCS, with the configured token.
 
     Unlike `query_nodes`, this connects over the lab's management network and not over the cluster's network.
     """
+    if config.get("head.dashboard") is False:
+        return _query_gcs(lab, config, timeout_seconds)
     token = _read_configured_token(config)
     with connect_to_dashboard(lab, config, timeout_seconds) as connection:
         return _fetch_nodes_from_dashboard(connection, LOOPBACK_ADDRESS, token)
+
+
+def _query_gcs(lab: Lab, config: ConfigManager, timeout_seconds: float) -> list[dict[str, Any]]:
+    token = _read_configured_token(config)
+    with lab.node("head").connect(int(config.get("head.head_port")), timeout=timeout_seconds) as connection:
+        return fetch_nodes_from_gcs(connection, token)
 
 
 def _read_configured_token(config: ConfigManager) -> str:
@@ -78,45 +86,18 @@ def _fetch_nodes_from_dashboard(connection: socket.socket, host: str, token: str
     return node_records
 
 
-def _fetch_nodes_from_gcs(address: str, port: int, token: str, timeout_seconds: float) -> list[dict[str, Any]]:
-    """Fetch the list of nodes directly from the GCS, in the same format as `query_nodes`.
-
-    Ray's gRPC stubs are used, so that this check shares no code with the cluster managers under test.
-    """
-    grpc = import_module("grpc")  # imported lazily, because importing Ray takes a second
-    gcs_service_pb2, gcs_service_pb2_grpc = (
-        import_module(f"ray.core.generated.gcs_service_{name}") for name in ("pb2", "pb2_grpc")
-    )
-    with grpc.insecure_channel(f"{address}:{port}", options=[("grpc.enable_http_proxy", 0)]) as channel:
-        try:
-            reply = gcs_service_pb2_grpc.NodeInfoGcsServiceStub(channel).GetAllNodeInfo(
-                gcs_service_pb2.GetAllNodeInfoRequest(),
-                timeout_seconds,
-                metadata=[("authorization", f"Bearer {token}")] if token else [],
-            )
-        except grpc.RpcError as error:
-            raise ConnectionError(f"the GCS at {address}:{port} does not answer: {error.details()}") from error
-    return [
-        {"node_ip": node.node_manager_address, "state": DEAD if node.state else ALIVE} for node in reply.node_info_list
-    ]
-
-
 def query_alive_nodes(
     lab: Lab, config: ConfigManager, timeout_seconds: float = QUERY_TIMEOUT_SECONDS
 ) -> frozenset[str]:
-    """Return the names of the nodes that Ray reports as ALIVE.
+    """Return the names of the nodes that the GCS reports as ALIVE. Raises one of `NODE_QUERY_ERRORS` on failure."""
+    return frozenset(list_alive_nodes(lab, config, timeout_seconds))
 
-    The dashboard is queried over the lab's management network. If the dashboard is disabled, the GCS is queried
-    directly. Raises one of the errors in `NODE_QUERY_ERRORS` on failure.
-    """
-    head = lab.node("head")
-    if config.get("head.dashboard") is False:
-        port, token = int(config.get("head.head_port")), _read_configured_token(config)
-        node_records = _fetch_nodes_from_gcs(head.cluster_address, port, token, timeout_seconds)
-    else:
-        node_records = query_lab_nodes_from_dashboard(lab, config, timeout_seconds)
-    names_by_address = {node.cluster_address: node.name for node in lab.nodes}
-    return frozenset(
+
+def list_alive_nodes(lab: Lab, config: ConfigManager, timeout_seconds: float) -> list[str]:
+    """Return the node's name for each raylet that the GCS reports as ALIVE, sorted. Raises as `query_alive_nodes`."""
+    node_records = _query_gcs(lab, config, timeout_seconds)
+    names_by_address = {host: node.name for node in lab.nodes for host in (node.name, node.cluster_address)}
+    return sorted(
         names_by_address.get(str(node_record["node_ip"]), str(node_record["node_ip"]))
         for node_record in node_records
         if node_record["state"] == ALIVE
@@ -124,7 +105,7 @@ def query_alive_nodes(
 
 
 class RayNodeMonitor(threading.Thread):
-    """Polls the dashboard's public state API, and reports each change of a node's state."""
+    """Polls Ray's list of nodes, and reports each change of a node's state."""
 
     def __init__(
         self,
@@ -134,7 +115,7 @@ class RayNodeMonitor(threading.Thread):
     ) -> None:
         """Initialise the polling thread.
 
-        ``query`` returns the list of nodes in the format of `query_lab_nodes_from_dashboard`.
+        ``query`` returns the list of nodes in the format of `query_lab_nodes`.
         ``names_by_address`` maps IP addresses to node names.
         """
         super().__init__(name="ray-watch", daemon=True)

@@ -48,7 +48,7 @@ def randomize_config(config: ConfigManager, requested_seed: str = "", *, is_warm
     logger.info(f"configuration {seed}; to reproduce it: --variable CONFIGURATION:{seed}", also_console=True)
     remember_seed(CONFIGURATION_VARIABLE, seed)
     settings = generate_random_settings(seed)
-    if config.get("head.dashboard") is False:  # such a lab has no Ray Client server either
+    if config.get("head.dashboard") is False:  # its Ray may lack the client server's packages too
         del settings["head"]["ray_client_server_port"]
     for section, values in settings.items():
         config.set(section, {**config.get(section), **values})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import socket
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
@@ -156,13 +157,28 @@ def test_a_rolling_restart_that_stops_early_fails_with_its_error() -> None:
         keywords.at_most_one_worker_should_be_down("worker-1", "worker-2", within=timedelta(seconds=1))
 
 
-def test_without_a_dashboard_the_gcs_says_who_is_alive():
-    nodes = [SimpleNamespace(name=f"node-{n}", cluster_address=f"127.0.0.{n}") for n in (1, 2)]
-    lab = SimpleNamespace(nodes=nodes, node=lambda _: nodes[0])
+@pytest.fixture
+def gcs_lab():
+    def connect(port, timeout):
+        return socket.create_connection(("127.0.0.1", port), timeout)
+
+    nodes = [SimpleNamespace(name=f"node-{n}", cluster_address=f"127.0.0.{n}", connect=connect) for n in (1, 2)]
+    return SimpleNamespace(nodes=nodes, node=lambda _: nodes[0])
+
+
+def test_the_gcs_says_who_is_alive_however_long_its_answer(gcs_lab):
     with serving_gcs() as gcs:
-        gcs.reply.node_info_list.add(node_manager_address="127.0.0.1", state="DEAD")
+        for _ in range(3000):
+            gcs.reply.node_info_list.add(node_manager_address="127.0.0.1", state="DEAD", node_name="x" * 100)
         gcs.reply.node_info_list.add(node_manager_address="127.0.0.2", state="ALIVE")
-        config = {"head.dashboard": False, "head.head_port": gcs.port}
-        assert query_alive_nodes(lab, config, 20) == {"node-2"}
-    with pytest.raises(NODE_QUERY_ERRORS, match="does not answer"):
-        query_alive_nodes(lab, config, 20)
+        config = {"head.head_port": gcs.port}
+        assert query_alive_nodes(gcs_lab, config, 20) == {"node-2"}
+    with pytest.raises(NODE_QUERY_ERRORS):
+        query_alive_nodes(gcs_lab, config, 20)
+
+
+def test_a_gcs_that_wants_a_token_is_not_taken_for_an_empty_cluster(gcs_lab):
+    with serving_gcs() as gcs:
+        gcs.authorization = "Bearer secret"
+        with pytest.raises(ConnectionError, match="rejected"):
+            query_alive_nodes(gcs_lab, {"head.head_port": gcs.port}, 20)

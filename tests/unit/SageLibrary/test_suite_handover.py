@@ -85,7 +85,7 @@ def test_the_outermost_suite_stops_a_shared_cluster(keywords):
 
 def test_a_variable_overrides_the_lean_ray(keywords, monkeypatch):
     variables = {"${FULL RAY}": "true"}
-    monkeypatch.setattr("SageLibrary.keywords.lab.BuiltIn", lambda: Mock(get_variable_value=variables.get))
+    monkeypatch.setattr("sage_harness.steps.ray_size.BuiltIn", lambda: Mock(get_variable_value=variables.get))
     keywords.bring_the_lab_up(lean=True)
     assert keywords.context.cluster.config.path.read_text() == CONFIG
     variables["${FULL RAY}"] = "ture"

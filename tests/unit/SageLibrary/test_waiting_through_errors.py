@@ -9,24 +9,30 @@ from sage_cluster import NodeState
 from sage_harness.observers.process_table import NodeRayState
 from sage_harness.steps.health import await_node_state
 from sage_harness.vocabulary.target import NoSuchNodeError
-from sage_lab import LabNode
+from sage_results.recording.verdict import DeadlineError
 from SageLibrary.keywords.application import ApplicationKeywords
 from SageLibrary.keywords.jobs import DriverScriptError, DriverScriptKeywords
 
 LONG = timedelta(seconds=30)
-HEAD = LabNode("head", "head", "c", "198.18.0.2")
 
 
-@pytest.fixture(params=["a_task_should_run_on_nodes", "live_ray_nodes_should_be"])
-def check(request, monkeypatch):
+@pytest.fixture
+def check(monkeypatch):
     def run(outputs, within):
-        context = MagicMock()
-        context.lab.nodes, context.lab.node.return_value = [HEAD], HEAD
         monkeypatch.setattr(DriverScriptKeywords, "run_driver_script", script := MagicMock(side_effect=outputs))
-        getattr(DriverScriptKeywords(context), request.param)("head", within=within)
+        DriverScriptKeywords(MagicMock()).a_task_should_run_on_nodes("head", within=within)
         return script.call_count
 
     return run
+
+
+def test_a_gcs_that_does_not_answer_is_asked_again_and_reported_at_last(monkeypatch):
+    answers = [ConnectionRefusedError(), ["head"], TimeoutError("timed out")]
+    monkeypatch.setattr("SageLibrary.keywords.jobs.list_alive_nodes", MagicMock(side_effect=answers))
+    keywords = DriverScriptKeywords(MagicMock())
+    keywords.live_ray_nodes_should_be("head", within=LONG)
+    with pytest.raises(DeadlineError, match="does not list its nodes: timed out"):
+        keywords.live_ray_nodes_should_be("head")
 
 
 def test_a_failed_script_is_repeated(check):

@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from sage_cluster import ConfigManager
-from sage_harness.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
+from sage_harness.observers.ray_watch import NODE_QUERY_ERRORS, query_lab_nodes
 from sage_lab import Lab, Topology
 from sage_lab.errors import UnsupportedError
 from sage_lab.providers.ssh_tunnel import RELAY_THREAD_NAME
@@ -126,10 +126,10 @@ def test_the_dashboard_is_queried_at_its_configured_port_with_the_token(lab: Lab
     config.set("cluster.auth_token_path", str(token))
     with serving(lambda _: state_api(row("a"))) as dashboard:
         config.set("head.dashboard_port", dashboard.port)
-        assert query_alive_nodes(lab, config, 30) == {"10.0.0.1"}
+        assert [node["node_ip"] for node in query_lab_nodes(lab, config, 30)] == ["10.0.0.1"]
     assert dashboard.authorizations == [f"Bearer {token.read_text()}"]
     with pytest.raises(NODE_QUERY_ERRORS, match="head cannot connect to"):
-        query_alive_nodes(lab, config, 30)
+        query_lab_nodes(lab, config, 30)
 
 
 def test_a_head_that_forwards_no_ports_is_reported_with_the_fix(
