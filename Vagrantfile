@@ -1,6 +1,6 @@
 # -*- mode: ruby -*-
 # The lab as full virtual machines by libvirt: a head, workers and spares. Suites and `sage-lab` use the machines of
-# `vagrant up` in this directory. docs/labs.md lists the settings.
+# `vagrant up` in this directory. docs/vms.md lists the settings.
 require "fileutils"
 require "json"
 require "timeout"

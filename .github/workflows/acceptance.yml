@@ -1,6 +1,6 @@
 # Pull requests: lint, types, unit tests, and the lifecycle suite on containers. Nightly: `make nightly`, the newest versions of
 # all packages, the lifecycle suite under Docker Compose and on machines by User Mode Linux, and four suites on KVM by a
-# self-hosted runner (docs/ci.md). The report, the JUnit files and the coverage are artifacts, the verdict is on
+# self-hosted runner (docs/vms.md). The report, the JUnit files and the coverage are artifacts, the verdict is on
 # the job's page, and a failed night opens an issue.
 name: acceptance
 

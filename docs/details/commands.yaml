@@ -456,12 +456,17 @@ sage-test run: |
 
   #### When a slow test is infra
 
-  A missed deadline is infra, not failed, if the lab lost at least 40 % of the step's time to a host stall or to other programs' CPU use: for
-  example, 12 s of a step of 30 s. Under `stall at most`, a tenth of the wait is enough if it covers the excess. A failed operation counts only
-  if its [result](python-api.md#operationresult) has `timed_out`.
+  A missed deadline is infra, not failed, if the lab was starved of CPU for at least 40 % of the step's time: for example, 12 s of a step of
+  30 s. Under `stall at most`, a tenth of the wait is enough if it covers the excess. A failed operation or a node's wrong state counts only if
+  its [result](python-api.md#operationresult) or status has `timed_out`.
 
-  Load inside the lab, such as `cpu hog`, does not count. CPU contention is read from the pressure statistics of the lab's cgroup. Without
-  those (Vagrant, Compose, existing machines, rootless labs, no cgroup v2 mount), only host stalls are detected.
+  | lab | starvation, besides a stall of the host |
+  |---|---|
+  | containers, and User Mode Linux as root | other programs' CPU use, from the pressure statistics of the lab's cgroup; it needs a cgroup v2 mount |
+  | VMs | the time that their CPUs wait for the host's |
+  | VMs and User Mode Linux | more than two runnable tasks for each CPU of a machine; with four, half of the time is lost |
+
+  The load of `cpu hog` never counts.
 
 sage-test try: |
   #### What try detects
