@@ -6,9 +6,10 @@ To admit the release:
    `scripts/tiers/contents.py`.
 2. If Ray still writes its agents' port files in the same way, raise `WORKAROUND_MAX_RAY_VERSION` in
    `on_node/starting/agent_ports.py`.
-3. Run `make nightly SHARD=all`; `test_forked_start.py` compares a forked start with a plain one. Delete `results/box`
-   first, because the box has the earlier Ray.
-4. Update the range in both READMEs and the support matrix of docs/install.md. Put changed defaults of Ray into the
+3. Add it to `TESTED_RAY_RELEASES` in `on_node/forking/daemons.py`, and run `scripts/compare_starts.py` with each
+   supported Python. A unit test fails until then. If a start differs, take the release out of that set again.
+4. Run `make nightly SHARD=all`. Delete `results/box` first, because the box has the earlier Ray.
+5. Update the range in both READMEs and the support matrix of docs/install.md. Put changed defaults of Ray into the
    upgrade steps.
 """
 

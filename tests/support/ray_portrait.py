@@ -15,6 +15,8 @@ from pathlib import Path
 import psutil
 
 STATUS_FIELDS = ("Name", "Umask", "SigBlk", "SigIgn", "NoNewPrivs", "Cpus_allowed", "Groups")
+TRACEBACK_END = re.compile(r"Traceback.*\n(?: .*\n)*(.*)")
+DAEMON_STDERR = re.compile(r"(\w+_agent|dashboard|\w*monitor)\.err")
 AGENT_TITLES = {"agent.py": "ray::DashboardAgent", "main.py": "ray::RuntimeEnvAgent"}
 """Ray 2.49 gives its agents no title."""
 
@@ -84,8 +86,14 @@ def main(temp_dir):
                         portrait["metrics"] = read_metrics(process)
     logs = [path for path in Path(temp_dir).glob("session_2*/logs/**/*") if path.is_file()]
     portrait["logs"] = sorted({blur(path.name) for path in logs})
-    for key, text in (("logs with a traceback", b"Traceback"), ("logs of gRPC's fork handlers", b"fork_posix")):
-        portrait[key] = sorted({blur(path.name) for path in logs if text in path.read_bytes()})
+    texts = [(blur(path.name), path.read_text(errors="replace")) for path in logs]
+    portrait["logs of gRPC's fork handlers"] = sorted({name for name, text in texts if "fork_posix" in text})
+    portrait["stderr as a log"] = sorted(
+        {name for name, text in texts if DAEMON_STDERR.fullmatch(name) and "INFO" in text}
+    )
+    portrait["logs with a traceback"] = sorted(
+        {blur(f"{name}: {error}") for name, text in texts for error in TRACEBACK_END.findall(text)}
+    )
     json.dump(portrait, sys.stdout)
 
 

@@ -5,6 +5,7 @@ import json
 import sys
 
 import pytest
+from scripts.compare_starts import choose_releases
 
 from tests.support import ray_portrait
 from tests.support.waiting import wait_for
@@ -88,7 +89,7 @@ class Run:
             seen[node] = {
                 "processes": {name: portrait["processes"][name] for name in self.list_processes(node)},
                 "metrics": {**portrait["metrics"], "components": sorted(rss)},
-                **{key: portrait[key] for key in ("logs", "logs with a traceback")},
+                **{key: portrait[key] for key in ("logs", "logs with a traceback", "stderr as a log")},
             }
         seen["client"] = self.run_job(address=["ray://head:10001"])
         assert "ray_client_server.err" not in self.portray("head")["logs of gRPC's fork handlers"]
@@ -128,7 +129,7 @@ def find_differences(plain, forked, path=()):
     return [] if plain == forked else [f"{' > '.join(path)}: plain {plain!r:.300}, forked {forked!r:.300}"]
 
 
-@pytest.mark.parametrize("release", ["2.49.2", "2.55.1", "2.61.0"])
+@pytest.mark.parametrize("release", choose_releases())
 def test_nobody_can_tell_the_difference(lab, cluster_manager, release):
     assert cluster_manager.stop_cluster().success
     programs, config, seen = f"{lab.offer_ray(release)}/bin", cluster_manager.config, []

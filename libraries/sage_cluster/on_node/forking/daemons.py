@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gc
 import importlib
+import logging
 import os
 import pkgutil
 import signal
@@ -32,7 +33,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from typing import Any
 
-TESTED_RAY_RELEASES, TESTED_PYTHON_RELEASES = {"2.49", "2.55", "2.61"}, {(3, 11)}
+TESTED_RAY_RELEASES = {f"2.{minor}" for minor in range(49, 62)}
+TESTED_PYTHON_RELEASES = {(3, 11), (3, 12), (3, 13), (3, 14)}
+"""A unit test holds both sets to the record of `scripts/compare_starts.py`."""
 DASHBOARD_SCRIPT, DASHBOARD_AGENT_SCRIPT = "/ray/dashboard/dashboard.py", "/ray/dashboard/agent.py"
 CLIENT_SERVER_MODULE = "ray.util.client.server"
 DAEMON_SCRIPTS = (
@@ -40,7 +43,7 @@ DAEMON_SCRIPTS = (
     *("/ray/_private/log_monitor.py", "/ray/autoscaler/_private/monitor.py", "/ray/autoscaler/v2/monitor.py"),
 )
 MULTIPROCESSING_PROGRAMS = ("from multiprocessing.spawn ", "from multiprocessing.forkserver ")
-"""The beginnings of the programs that run the dashboard's modules."""
+"""The beginnings of the programs that run the dashboard's modules. Some Python releases first import sys."""
 REGISTRATION_WAIT_SECONDS, REGISTRATION_POLL_SECONDS = 1.0, 0.04
 PIPE_CHECK_VARIABLE = "RAY_enable_pipe_based_agent_to_parent_health_check"
 VARIABLES_SET_FOR_DAEMONS = {
@@ -68,8 +71,11 @@ def import_dashboard_modules() -> None:
     gc.enable()
 
 
-def fork_daemons() -> None:
-    """Make Ray fork its daemons from now on, if that is possible. Returns only in the calling process."""
+def fork_daemons(has_own_logging: bool) -> None:
+    """Make Ray fork its daemons from now on, if that is possible. Returns only in the calling process.
+
+    ``has_own_logging`` says that logging was set up before Ray's import, as it would be in an executed daemon too.
+    """
     if threading.active_count() > 1:  # a fork would lack the thread, such as that of a tracer in sitecustomize
         return
     with suppress(ImportError):  # `ray start` and the agents would each import these
@@ -105,6 +111,9 @@ def fork_daemons() -> None:
     else:
         os.close(lifeline)
     _set_import_path(launch)
+    if not has_own_logging:  # the import of some releases' command line would copy every log to an unrotated stderr
+        logging.root.handlers.clear()
+        logging.root.setLevel(logging.WARNING)
     # Ray's own function looks for the launcher's command line, which is no longer shown.
     sys.modules["ray._raylet"].setproctitle = set_title  # type: ignore[attr-defined]
     if constants := sys.modules.get("ray.dashboard.consts"):
@@ -137,7 +146,7 @@ def _is_daemon(argv: Sequence[str]) -> bool:
     return (
         first.endswith(DAEMON_SCRIPTS)
         or (first, second) == ("-m", CLIENT_SERVER_MODULE)
-        or (first == "-c" and second.startswith(MULTIPROCESSING_PROGRAMS))
+        or (first == "-c" and second.removeprefix("import sys; ").startswith(MULTIPROCESSING_PROGRAMS))
     )
 
 

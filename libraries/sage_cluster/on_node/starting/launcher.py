@@ -42,6 +42,7 @@ import contextlib, gc, json, runpy
 fork_sources, daemons = json.loads(os.environ.pop("_SAGE_FORK_SOURCES", "{}")), None
 unused = ("ray.serve.scripts", "ray.dashboard.modules.job.cli", "ray.util.state.state_cli")
 sys.modules.update(dict.fromkeys(unused))
+has_own_logging = "logging" in sys.modules and bool(sys.modules["logging"].root.handlers)
 gc.disable()
 with contextlib.suppress(Exception):
     import ray.scripts.scripts
@@ -81,7 +82,7 @@ if len(sys.argv) == 1:
 if "ray.scripts.scripts" not in sys.modules:
     os.execv(sys.argv[0], sys.argv)
 if daemons:
-    daemons.fork_daemons()
+    daemons.fork_daemons(has_own_logging)
 runpy.run_path(sys.argv[0], run_name="__main__")
 """
 """The launcher program. It takes Ray's script and its arguments, or waits for the arguments on standard input.

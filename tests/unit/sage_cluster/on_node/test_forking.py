@@ -17,7 +17,7 @@ from tests.support.waiting import wait_for
 DAEMON = "import ray\nif __name__ == '__main__':\n    ray.report({name!r})\n"
 SOURCES = {
     "__init__.py": """
-import json, os, signal, sys, threading, psutil, ray._raylet
+import json, logging, os, signal, sys, threading, psutil, ray._raylet
 __version__, IMPORTED_BY = os.environ.get("VERSION", "2.61.0"), os.getpid()
 HOME = os.path.dirname(__file__)
 if "TRACER" in os.environ:
@@ -28,6 +28,7 @@ def report(name):
         "command": me.cmdline() if name != "module" else [], "argv": sys.argv, "path": sys.path, "cwd": os.getcwd(),
         "shown": me.environ(), "environ": dict(os.environ), "blocked": sorted(signal.pthread_sigmask(0, [])),
         "output": os.readlink("/proc/self/fd/1"), "name": me.name(),
+        "logging": [logging.root.level, len(logging.root.handlers)],
     }
     facts = {"seen": seen, "pid": me.pid, "parent": os.getppid(), "is_forked": IMPORTED_BY != me.pid}
     with open(f"{name}.new", "w") as file:
@@ -38,8 +39,9 @@ def report(name):
     "_raylet.py": "",
     "_private/services.py": "from subprocess import Popen as ConsolePopen\nget_node = None",
     "scripts/scripts.py": """
-import os, signal, subprocess, sys, time, ray
+import logging, os, signal, subprocess, sys, time, ray
 from ray._private import services
+logging.basicConfig(level=logging.INFO)
 def start(*command, **variables):
     block = lambda: signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     files = {"stdin": None, "stdout": subprocess.DEVNULL, "stderr": None}
@@ -126,7 +128,9 @@ def read_raylet(tmp_path):
     return list(map(int, record.read_text().split()))
 
 
-def test_a_forked_daemon_sees_what_an_executed_one_does(start, tmp_path):
+@pytest.mark.parametrize("sitecustomize", ["", "import logging; logging.basicConfig(level=logging.ERROR)"])
+def test_a_forked_daemon_sees_what_an_executed_one_does(start, tmp_path, sitecustomize):
+    (tmp_path / "site/sitecustomize.py").write_text(sitecustomize)
     _, plain = start(fork=False)
     session, forked = start()
     assert {name for name in plain if plain[name]["is_forked"]} == set()
