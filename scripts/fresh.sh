@@ -4,7 +4,7 @@
 # commit. Everything is removed afterwards, even on failure; only downloaded packages are cached.
 # usage: scripts/fresh.sh DISTRIBUTION...      debian-12, debian-13, debian-forky, ubuntu-24.04, ubuntu-26.04
 # COMMANDS selects what to run in each root:
-#   lifecycle, test, wheel   these make targets
+#   lifecycle, unit, test    these make targets, or others such as wheel
 #   user                     'make lifecycle' as a user without sudo
 #   guest                    boot the root as an ordinary host, with systemd and a user with sudo (Debian 13); name it last
 #   box                      install Vagrant and build the box (Debian 12 and 13)
