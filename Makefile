@@ -20,7 +20,7 @@ quick:          ## Run the configuration and connection tests that take seconds 
 
 failure:        ## Run the failure and recovery suites, without the slow tests
 	@provision/controller/install.sh
-	@scripts/acceptance.sh failure --exclude slow robot/failure.robot robot/recovery.robot
+	@LAB_GIB=4 scripts/acceptance.sh failure --exclude slow robot/failure.robot robot/recovery.robot
 
 failure-slow:   ## Run the slow failure and recovery tests (25 min)
 	@provision/controller/install.sh
@@ -33,7 +33,7 @@ deployment:     ## Test deploying the SAGE package: updates, interruptions, corr
 scaling:        ## Test adding, removing and restarting workers, on a lab with ten workers
 	@provision/controller/install.sh
 	@export SAGE_LAB_TOPOLOGY=resources/topologies/ten-workers.yaml; .venv/bin/sage-lab doctor --topology $$SAGE_LAB_TOPOLOGY && \
-	    scripts/acceptance.sh scaling robot/scaling.robot
+	    LAB_GIB=6 scripts/acceptance.sh scaling robot/scaling.robot
 
 work:           ## Test that jobs survive faults with correct results, and measure their stalls
 	@provision/controller/install.sh
@@ -48,7 +48,7 @@ stress:         ## Run the stress suite: OPERATIONS=100 random operations from S
 	@LAB_WORKERS=$(LAB_WORKERS) SEED=$(SEED) OPERATIONS=$(OPERATIONS) ROUNDS=$(ROUNDS) STEPS=$(STEPS) SOAK=$(SOAK) scripts/stress.sh
 
 parallel:       ## Run SUITES (default: lifecycle, connection) in parallel, on PROCESSES=2 separate labs
-	@provision/controller/install.sh dev
+	@provision/controller/install.sh
 	@PROCESSES=$(or $(PROCESSES),2) scripts/acceptance.sh parallel \
 	    $(or $(SUITES),robot/lifecycle.robot robot/connection.robot)
 

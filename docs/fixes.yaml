@@ -53,7 +53,6 @@ fix:
   "pip does not list the releases of Ray: …": Check that pip can reach its index.
   "on Ray … the test was …: …": Fix the reported problem, then bisect again.
   "on Ray … the test …": Choose releases between which the test began to fail.
-  "--processes needs pabot; install robotframework-pabot into this Python environment": Run `pip install robotframework-pabot`, or leave out --processes.
   "scale_cluster: action was …, should be 'add' or 'remove'": Pass 'add' or 'remove'.
 
   "there is no such defect; 'sage-test defects --list' shows all": Choose a defect from that list.

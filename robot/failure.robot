@@ -29,7 +29,7 @@ Test Tags    failure
 *** Test Cases ***
 Manually Started Worker Joins Within The Time Limit
     [Documentation]    How long Ray itself needs to start on a node: the baseline for the repairs of this run.
-    [Tags]    may-skip:slow-lab
+    [Tags]    alone    may-skip:slow-lab
     Given Stop Workers    worker-1
     And The Operation Should Succeed
     When Start Ray Manually    worker-1

@@ -240,7 +240,7 @@ Rolling Restart Triggers No Repair
     [Teardown]    Stop The Supervisor And Clean Up
 
 Cluster Grows From One Worker To Ten In A Single Command
-    [Tags]    ten-workers    slow
+    [Tags]    ten-workers    slow    alone
     [Setup]    Ensure Only The Given Workers Are Running    worker-1
     Given Skip Unless The Lab Has Enough Workers    10
     When Scale The Cluster    add    @{TEN WORKERS}[1:]
@@ -250,7 +250,7 @@ Cluster Grows From One Worker To Ten In A Single Command
     And A Task Should Run On Nodes    head    @{TEN WORKERS}
 
 Job Survives A Rolling Restart Of Ten Workers
-    [Tags]    ten-workers    slow
+    [Tags]    ten-workers    slow    alone
     [Timeout]    10 minutes
     [Setup]    Ensure Only The Given Workers Are Running    @{TEN WORKERS}
     Given Start Driver Script    rounds_until_told.py
@@ -266,7 +266,7 @@ Job Survives A Rolling Restart Of Ten Workers
     Should Be Equal    ${after}    ${before}
 
 Job Survives The Removal Of Nine Of Ten Workers
-    [Tags]    ten-workers    slow
+    [Tags]    ten-workers    slow    alone
     [Setup]    Ensure Only The Given Workers Are Running    @{TEN WORKERS}
     Given Start Driver Script    rounds_until_told.py
     When Scale The Cluster    remove    @{TEN WORKERS}[1:]

@@ -5,6 +5,7 @@
 # Optional variables:
 #   KEEP_LAB, RERUN, PROCESSES   as for `sage-test run`
 #   LAB_WORKERS                  the number of workers (default 2)
+#   LAB_GIB                      the memory that one lab needs; if set, two labs are used where there is room
 #   LAB_OPTIONS                  replaces all arguments of `sage-lab up`
 #   SAGE_LAB_TOPOLOGY            a topology file, for both `sage-lab up` and the suites
 # Without root, the lab uses User Mode Linux, whose kernel and disk are built on first use.
@@ -21,6 +22,14 @@ fi
 sweep() {
     python -m sage_harness.labs.keep_lab "$?" || sage-lab sweep >/dev/null
 }
+has_room_for_two_labs() {
+    local chosen="${SAGE_LAB:-}${SAGE_LAB_PROVIDER:-}${LAB_OPTIONS:-}${KEEP_LAB:-}" free_gib
+    free_gib=$(awk '/^MemAvailable/ { print int($2 / 2^20) }' /proc/meminfo)
+    [[ $EUID -eq 0 && -z "$chosen" && ! -d .vagrant/machines && $(nproc) -ge 2 && $free_gib -ge $((2 * LAB_GIB)) ]]
+}
+if [[ -n "${LAB_GIB:-}" && -z "${PROCESSES:-}" ]] && has_room_for_two_labs; then
+    export PROCESSES=2
+fi
 nodes="${SAGE_LAB_TOPOLOGY:+--topology $SAGE_LAB_TOPOLOGY}"
 read -r -a lab_options <<<"${LAB_OPTIONS:-${nodes:---workers ${LAB_WORKERS:-2} --spare new-worker}}"
 [[ -n "${LAB_OPTIONS:-$nodes}" || -z "${LAB_WORKERS:-}" ]] || set -- --variable "WORKER_COUNT:$LAB_WORKERS" "$@"

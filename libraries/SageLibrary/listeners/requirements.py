@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -13,7 +12,6 @@ from robot.output import LOGGER  # type: ignore[import-untyped]  # it has no typ
 
 from sage_cli.data import get_bundled_path
 from sage_harness.invocation import build_unfiltered_suite
-from sage_harness.labs.lab_choice import PARALLEL_LABS_VARIABLE
 from sage_results.recording.requirements import Requirement
 from sage_results.recording.selection import Selector
 from SageLibrary.listeners.recorder import RunRecorder
@@ -35,8 +33,7 @@ class RequirementListener:
         if self._has_read or not (name := BuiltIn().get_variable_value("${REQUIREMENT_LIST}")):
             return
         self._has_read = True
-        is_in_pabot = BuiltIn().get_variable_value("${PABOTEXECUTIONPOOLID}") is not None
-        if is_in_pabot and PARALLEL_LABS_VARIABLE not in os.environ:
+        if BuiltIn().get_variable_value("${PABOTEXECUTIONPOOLID}") is not None:
             LOGGER.error("pabot's exit status would ignore REQUIREMENT_LIST; use 'sage-test run --processes' instead")
             return
         while data.parent is not None:

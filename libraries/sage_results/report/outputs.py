@@ -30,6 +30,8 @@ from sage_results.report.partial import get_partial_path
 from sage_results.report.summary import FinishedTest
 
 OUTPUT_FILE_NAME, PARALLEL_RESULTS_NAME = "output.xml", "pabot_results"
+PART_FILE_NAME = "tests.json"
+"""The list of a process's tests. `sage-test run --processes` has the same directories as pabot."""
 
 
 class NoResultsError(click.UsageError):
@@ -79,9 +81,10 @@ def add_requirements_not_run(results: Result, part_directories: Iterable[Path]) 
 
 
 def list_process_directories(directory: Path) -> list[Path]:
-    """Return the output directories of the pabot processes of the run in ``directory``, in their order."""
-    logs = (directory / PARALLEL_RESULTS_NAME).glob("**/*_stdout.out")  # pabot creates one as it starts a process
-    return sorted({log.parent for log in logs}, key=lambda path: [(len(part), part) for part in path.parts])
+    """Return the output directories of the processes of the parallel run in ``directory``, in their order."""
+    patterns = ("**/*_stdout.out", f"*/{PART_FILE_NAME}")  # pabot or we create one of these as a process starts
+    paths = (path for pattern in patterns for path in (directory / PARALLEL_RESULTS_NAME).glob(pattern))
+    return sorted({path.parent for path in paths}, key=lambda path: [(len(part), part) for part in path.parts])
 
 
 def _read_own_output(output_path: Path) -> Result:
@@ -93,18 +96,25 @@ def _read_own_output(output_path: Path) -> Result:
         raise NoResultsError(f"{output_path} is not a result of a run: {str(error).splitlines()[0]}") from error
 
 
-def _merge_processes(directory: Path) -> Result | None:
-    """Return the results of pabot's processes, for a run in which pabot itself did not merge them."""
+def merge_outputs(output_paths: Iterable[Path]) -> Result | None:
+    """Return the results of processes that ran different tests of one run, or None if none can be read."""
     parts = []
-    for process_directory in list_process_directories(directory):
+    for output_path in output_paths:
         with suppress(NoResultsError):
-            parts.append(_read_own_output(process_directory / OUTPUT_FILE_NAME))
+            parts.append(_read_own_output(output_path))
     if not parts:
         return None
     results, *others = parts
     for other in others:
         _add_tests(results.suite, other.suite)
-    add_entry(results.suite, REST_OF_RUN_NAME, describe_missing_rest("pabot ended before it had merged its results"))
+        results.errors.add(other.errors)
+    return results
+
+
+def _merge_processes(directory: Path) -> Result | None:
+    """Return the results of a parallel run that did not get as far as merging them."""
+    if results := merge_outputs(path / OUTPUT_FILE_NAME for path in list_process_directories(directory)):
+        add_entry(results.suite, REST_OF_RUN_NAME, describe_missing_rest("the parallel run ended before its merge"))
     return results
 
 
@@ -124,6 +134,10 @@ def _add_tests(suite: TestSuite, other: TestSuite) -> None:
     """Add the tests of ``other`` to the same place below ``suite``."""
     entry_names = {test.name for test in suite.tests} & ENTRY_NAMES
     suite.tests.extend([test for test in other.tests if test.name not in entry_names])
+    suite.metadata = {**other.metadata, **suite.metadata}
+    if suite.start_time and other.end_time:
+        end_time = max(suite.end_time or other.end_time, other.end_time)
+        suite.config(start_time=suite.start_time, end_time=end_time, elapsed_time=end_time - suite.start_time)
     for child in list(other.suites):
         if same := next((one for one in suite.suites if one.name == child.name), None):
             _add_tests(same, child)

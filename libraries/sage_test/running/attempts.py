@@ -149,7 +149,7 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
         if not failed_test_names:
             break
         attempt_directory = directory / f"attempt-{max(_find_attempt_directories(directory), default=1) + 1}"
-        # Robot selects failed tests by full name, so keep the root suite's name, which pabot sets in a parallel run.
+        # Robot selects failed tests by full name, so keep the root suite's name.
         rerun_options = ["--rerunfailed", str(directory / OUTPUT_FILE_NAME), "--name", previous_suite_result.name]
         exit_status = run_robot(
             [

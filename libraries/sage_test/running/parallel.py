@@ -1,60 +1,53 @@
-"""Runs suites in parallel with pabot, each process on its own lab."""
+"""Runs the parts of a run in several processes, each on its own lab."""
 
 from __future__ import annotations
 
+import json
 import os
-import runpy
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+import click
+
 from sage_harness.labs import keep_lab
 from sage_harness.labs.lab_choice import PARALLEL_LABS_VARIABLE
-from sage_harness.labs.lab_claim import claim_free_lab_name, number_lab_name, try_claim
+from sage_harness.labs.lab_claim import claim_free_lab_name
 from sage_lab import default_name, sweep
-from sage_test.running.robot_process import run_robot
+from sage_results.report.outputs import PARALLEL_RESULTS_NAME, PART_FILE_NAME
+from sage_test.running.parts import Part, PartSelector, describe_parts
+from sage_test.running.robot_process import INTERRUPTED_EXIT_CODE, RobotCall, run_robots
 
-PABOT_SUITE_CACHE_PATH = Path(".pabotsuitenames")
+_CONSOLE_OPTIONS = ("--console", "sage_test.running.progress.PartProgress")
 
 
-def run_suites_in_parallel(directory: Path, options: Sequence[str], suites: Sequence[str], process_count: int) -> int:
-    """Run suites in parallel processes, each with its own lab, and merge the results in ``directory``.
+def run_parts(directory: Path, options: Sequence[str], suites: Sequence[str], parts: Sequence[Part]) -> int:
+    """Run the parts that may have neighbours at once, and then the others. Return the highest status of robot.
 
-    Returns robot's exit status. Unless KEEP_LAB is set, the labs are removed afterwards, even if the run fails.
+    Unless KEEP_LAB is set, the labs are removed afterwards, even if the run fails.
     """
-    keep_lab_mode = keep_lab.read_keep_lab_mode()
-    lab_name_prefix = default_name()
-    argv = [
-        *("--no-pabotlib", "--processes", str(process_count)),
-        *("--command", sys.executable, "-m", __name__, "--end-command"),
-        *("--outputdir", str(directory), *options, *suites),
-    ]
+    keeps_labs, prefix = keep_lab.read_keep_lab_mode(), default_name()
+    stages = [[part for part in parts if part.runs_alone is is_alone] for is_alone in (False, True)]
+    lab_names = [claim_free_lab_name(prefix) for _ in range(max(map(len, stages)))]
+    click.secho(describe_parts(parts), dim=True)
+    statuses: list[int] = []
     try:
-        return run_robot(argv, {**os.environ, PARALLEL_LABS_VARIABLE: lab_name_prefix}, runner_module="pabot.pabot")
+        for stage in filter(None, stages):
+            calls = []
+            for number, (part, lab_name) in enumerate(zip(stage, lab_names, strict=False), start=len(statuses)):
+                own_options = _prepare_directory(directory / PARALLEL_RESULTS_NAME / str(number), part)
+                environ = {**os.environ, PARALLEL_LABS_VARIABLE: prefix, "SAGE_LAB": lab_name}
+                calls.append(RobotCall([*options, *own_options, *_CONSOLE_OPTIONS, *suites], environ))
+            statuses += run_robots(calls)
+            if INTERRUPTED_EXIT_CODE in statuses:
+                return INTERRUPTED_EXIT_CODE
     finally:
-        PABOT_SUITE_CACHE_PATH.unlink(
-            missing_ok=True
-        )  # pabot's cache of suite names, which goes stale when suites change
-        if not keep_lab_mode:
-            for process_number in range(process_count):
-                with try_claim(name := number_lab_name(lab_name_prefix, process_number)) as is_unused:
-                    if is_unused:  # otherwise another run has it
-                        sweep(name)
+        for name in () if keeps_labs else lab_names:
+            sweep(name)
+    return max(statuses)
 
 
-def main() -> None:
-    """Run robot as one of pabot's worker processes, on a lab that no other process is using."""
-    argument_file = Path(sys.argv[-1])
-    if PARALLEL_LABS_VARIABLE not in os.environ or sys.argv[-2:-1] != ["-A"]:
-        sys.exit("this module is what pabot runs for 'sage-test run --processes'; use that command")
-    os.environ["SAGE_LAB"] = claim_free_lab_name(os.environ[PARALLEL_LABS_VARIABLE])
-    # The file has the values of all variables, and pabot puts it among the results, which CI uploads.
-    with os.fdopen(os.memfd_create("arguments"), "wb", buffering=0) as private_copy:
-        private_copy.write(argument_file.read_bytes())
-        argument_file.unlink()
-        sys.argv[-1] = f"/proc/self/fd/{private_copy.fileno()}"
-        runpy.run_module("robot", run_name="__main__", alter_sys=True)
-
-
-if __name__ == "__main__":
-    main()
+def _prepare_directory(directory: Path, part: Part) -> list[str]:
+    """Write a part's list of tests, and return the options that run them."""
+    directory.mkdir(parents=True, exist_ok=True)
+    (path := directory / PART_FILE_NAME).write_text(json.dumps(part.test_keys, indent=1), encoding="utf-8")
+    return ["--outputdir", str(directory), "--prerunmodifier", f"{PartSelector.__module__}.PartSelector;{path}"]

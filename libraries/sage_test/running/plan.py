@@ -9,6 +9,8 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from robot import result
+from robot.conf import RobotSettings  # type: ignore[import-untyped]  # it has no type hints
+from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_harness.vocabulary.node_name import is_valid_node_name
 from sage_harness.vocabulary.target import AND, WORDS
@@ -68,6 +70,13 @@ def plan_tests(
     options = make_robot_options(variable=variables, include=include, exclude=exclude, test=tests)
     options += make_table_options(paths)
     suite, settings = build_suite([*files, *make_row_and_repeat_options(tests), *options, *map(str, paths)])
+    return plan_suite(suite, settings, durations, printer)
+
+
+def plan_suite(
+    suite: TestSuite, settings: RobotSettings, durations: DurationsByTest, printer: MessagePrinter | None = None
+) -> list[PlannedTest]:
+    """List the tests of a suite from `build_suite`, by a dry run."""
     argument_collector = ArgumentCollector()
     listeners: list[object] = [argument_collector]
     if printer:

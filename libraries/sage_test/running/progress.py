@@ -273,6 +273,20 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         return Group(*lines)
 
 
+class PartProgress(Progress):
+    """The console of one of several processes that share a terminal. It prints only their tests and errors."""
+
+    shows_time_estimate = False
+
+    def start_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
+        if result.parent is None:
+            self._tracker = ProgressTracker(data.all_tests, None)
+
+    def end_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
+        if result.message:
+            self._print(Text(f"{data.full_name}: {result.message.strip()}", style="bold red"))
+
+
 def _get_timeline() -> Timeline | None:
     """Return the timeline that tracks the nodes' states, or None if no suite has imported SageLibrary yet."""
     try:

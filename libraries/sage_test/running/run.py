@@ -10,11 +10,11 @@ from contextlib import suppress
 from pathlib import Path
 
 import click
+from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_harness.labs.keep_lab import should_pause_on_failure
 from sage_results.recording.accounting import (
-    ENTRY_NAMES,
     REST_OF_RUN_NAME,
     add_entry,
     describe_missing_rest,
@@ -26,11 +26,14 @@ from sage_results.report.outputs import (
     NoResultsError,
     is_output_complete,
     list_process_directories,
+    merge_outputs,
     read_robot_output,
 )
 from sage_results.report.summary import FinishedTest
 from sage_test.running.attempts import OLD_RESULTS_DIRECTORY_NAME, has_begun, save_output, set_aside_old_results
-from sage_test.running.parallel import run_suites_in_parallel
+from sage_test.running.durations import find_recording_files, read_recorded_durations
+from sage_test.running.parallel import run_parts
+from sage_test.running.parts import Part, split_run
 from sage_test.running.robot_options import make_table_options
 from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
 
@@ -41,10 +44,11 @@ def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], p
     The results of an earlier run in the directory are removed. Exits the program if robot leaves no complete results.
     """
     options = [*PROGRESS_CONSOLE_OPTIONS, *_make_suite_name_option(suites), *make_table_options(suites), *options]
+    parts = _split(directory, [*options, *suites], process_count) if process_count > 1 else []
     with set_aside_old_results(directory):
-        if process_count > 1:
-            exit_status = run_suites_in_parallel(directory, options, suites, process_count)
-            _complete_parallel_results(directory, has_ended=0 <= exit_status < USAGE_ERROR_EXIT_CODE)
+        if len(parts) > 1:
+            exit_status = run_parts(directory, options, suites, parts)
+            _complete_parallel_results(directory, len(parts))
         else:
             is_interactive = should_pause_on_failure()
             exit_status = run_robot(["--outputdir", str(directory), *options, *suites], forward_stdin=is_interactive)
@@ -52,17 +56,24 @@ def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], p
     return exit_status
 
 
-def _complete_parallel_results(directory: Path, *, has_ended: bool) -> None:
-    """Add what pabot's merged output lacks, and write the page of the whole run."""
-    try:
-        results = read_robot_output(directory / OUTPUT_FILE_NAME)
-    except NoResultsError:
-        return
-    if not has_ended:
-        add_entry(results.suite, REST_OF_RUN_NAME, describe_missing_rest("pabot did not finish the run"))
-    if any(test.name in ENTRY_NAMES for test in results.suite.tests):
+def _split(directory: Path, arguments: Sequence[str], process_count: int) -> list[Part]:
+    with suppress(DataError):  # robot itself then reports it
+        return split_run(arguments, process_count, read_recorded_durations(find_recording_files(directory)))
+    return []
+
+
+def _complete_parallel_results(directory: Path, part_count: int) -> None:
+    """Write the output, the log and the page of the whole run."""
+    process_directories = list_process_directories(directory)
+    output_paths = [path / OUTPUT_FILE_NAME for path in process_directories]
+    if results := merge_outputs(filter(is_output_complete, output_paths)):
+        results.save(directory / OUTPUT_FILE_NAME)
+    with suppress(NoResultsError):
+        results = read_robot_output(directory / OUTPUT_FILE_NAME)  # which adds the parts that broke off
+        if len(process_directories) < part_count:
+            add_entry(results.suite, REST_OF_RUN_NAME, describe_missing_rest("the tests that run alone did not begin"))
         save_output(results, directory)
-    write_parallel_run_report(directory / OUTPUT_FILE_NAME, list_process_directories(directory))
+        write_parallel_run_report(directory / OUTPUT_FILE_NAME, process_directories)
 
 
 def _make_suite_name_option(suites: Sequence[str]) -> list[str]:

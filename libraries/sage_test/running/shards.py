@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from itertools import accumulate
 from pathlib import Path
 
 import click
@@ -16,6 +15,7 @@ from sage_results.report.merged import write_parallel_run_report
 from sage_results.report.outputs import OUTPUT_FILE_NAME, read_robot_output
 from sage_test.running.attempts import merge_output_files, set_aside_old_results
 from sage_test.running.durations import estimate_duration
+from sage_test.running.parts import divide_evenly
 from sage_test.running.run import find_output_file
 
 CONFIGURE_KWARG_BY_CLI_OPTION = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
@@ -43,13 +43,9 @@ class ShardSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
     def visit_suite(self, suite: TestSuite) -> None:
         suite.configure(**self._filters)
         tests = list(suite.all_tests)
-        estimated_durations = [max(1.0, estimate_duration({}, test).seconds) for test in tests]
-        cumulative_seconds = list(accumulate(estimated_durations))
-        for test, duration, seconds_until_test_end in zip(tests, estimated_durations, cumulative_seconds, strict=True):
-            if (
-                int((seconds_until_test_end - duration / 2) / cumulative_seconds[-1] * self._shard_count)
-                != self._shard_number - 1
-            ):
+        indexes = divide_evenly([estimate_duration({}, test).seconds for test in tests], self._shard_count)
+        for test, index in zip(tests, indexes, strict=True):
+            if index != self._shard_number - 1:
                 test.parent.tests.remove(test)
         suite.remove_empty_suites()
 

@@ -149,7 +149,6 @@ Test
 
 @pytest.mark.slow
 def test_suites_side_by_side_have_a_lab_each(sage_test: Run, tmp_path: Path) -> None:
-    pytest.importorskip("pabot")
     for name in ("a", "b"):
         (tmp_path / f"{name}.robot").write_text(SUITE_OF_A_LAB)
     done = sage_test("run", "--processes", "2", "a.robot", "b.robot")
@@ -157,7 +156,6 @@ def test_suites_side_by_side_have_a_lab_each(sage_test: Run, tmp_path: Path) -> 
     output = (tmp_path / "results" / "output.xml").read_text()
     assert "lab t-running-0" in output
     assert "lab t-running-1" in output
-    assert not (tmp_path / ".pabotsuitenames").exists()
     recorded = json.loads((tmp_path / "results" / "run.json").read_text())["tests"]
     assert {test["source"] for test in recorded} == {"a.robot", "b.robot"}, "what the processes recorded is lost"
     page = (tmp_path / "results" / "run.html").read_text()

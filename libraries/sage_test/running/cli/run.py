@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib.util
 import os
 import sys
 from pathlib import Path
@@ -33,7 +32,7 @@ BUILT_IN_SUITES_DIRECTORY = get_bundled_path("resources")
 @add_selection_options
 @outputdir_option("results")
 @integer_option("--rerun", 0, "Maximum reruns of a failed test.", minimum=0, envvar="RERUN")
-@integer_option("--processes", 1, "Suites to run in parallel, each in its own lab.", envvar="PROCESSES")
+@integer_option("--processes", 1, "Labs among which to divide the tests.", envvar="PROCESSES")
 @click.option("--shard", metavar="K/N", help="Run shard K of N, balanced by duration; see `sage-test merge`.")
 @click.option("--repeat", type=click.IntRange(min=1), default=1, metavar="TIMES", help="Runs per test.")
 @click.option("--exitonfailure", "-X", is_flag=True, help="Stop after the first failed test.")
@@ -92,8 +91,6 @@ def run(
         if processes > 1 or not sys.stdin.isatty():
             raise click.UsageError("--pause-on-fail needs a terminal and a single process")
         os.environ[PAUSE_ON_FAIL_ENV_VAR] = "1"
-    if processes > 1 and importlib.util.find_spec("pabot") is None:
-        raise click.UsageError("--processes needs pabot; install robotframework-pabot into this Python environment")
     prerun_modifier_options = [*make_row_and_repeat_options(tests, repeat), *make_shard_options(shard, test_filters)]
     exit_status = run_suites(
         outputdir, [*options, *prerun_modifier_options, *make_robot_options(**test_filters)], suites, processes
