@@ -62,6 +62,12 @@ class CpuUsage:
         return max(0.0, background_cpu_seconds / max(self.timestamp - start_usage.timestamp, 0.01))
 
 
+def read_own_cpu_seconds() -> float:
+    """Return the CPU time of this process and of its finished children."""
+    children = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return time.process_time() + children.ru_utime + children.ru_stime
+
+
 def measure_background_load(lab_name: str = "") -> float:
     """Measure how many CPU cores other programs use, averaged over LOAD_MEASUREMENT_SECONDS."""
     start_usage = CpuUsage.now(lab_name)

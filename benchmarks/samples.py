@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field
 from statistics import median
 from typing import Any
 
-from benchmarks.cpu import MAX_BACKGROUND_LOAD_CORES, CpuUsage
+from benchmarks.cpu import MAX_BACKGROUND_LOAD_CORES, CpuUsage, read_own_cpu_seconds
 from benchmarks.errors import BenchmarkError
 from sage_cluster import SageError
 from sage_lab import LabError
@@ -20,8 +20,8 @@ class Sample:
     """One timed run. The field ``way`` names the measured variant, such as "manager" or "rsync fresh".
 
     ``seconds`` is the wall time, which is meaningless if ``error`` is set. ``client_cpu`` and ``lab_cpu`` are the CPU
-    seconds of this process and of the lab's nodes. ``others_cores`` is the average number of cores that other programs
-    used, and ``load`` the one-minute load average before the run.
+    seconds of this process with its children, and of the lab's nodes. ``others_cores`` is the average number of cores
+    that other programs used, and ``load`` the one-minute load average before the run.
     """
 
     way: str
@@ -67,13 +67,13 @@ def measure_call(
     details: dict[str, Any] = {}
     error = ""
     usage_before = CpuUsage.now(lab_name, include_children=include_children)
-    cpu_seconds_before = time.process_time()
+    cpu_seconds_before = read_own_cpu_seconds()
     started_at = time.monotonic()
     try:
         details = function()
     except (BenchmarkError, SageError, LabError) as problem:
         error = str(problem)
-    seconds, client_cpu_seconds = time.monotonic() - started_at, time.process_time() - cpu_seconds_before
+    seconds, client_cpu_seconds = time.monotonic() - started_at, read_own_cpu_seconds() - cpu_seconds_before
     usage_after = CpuUsage.now(lab_name, include_children=include_children)
     return Sample(
         variant,

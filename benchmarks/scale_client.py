@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from benchmarks.cpu import read_own_cpu_seconds
 from benchmarks.errors import BenchmarkError
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.context import ClusterContext
@@ -59,18 +60,18 @@ class PeakUsageSampler(threading.Thread):
 def record_resource_usage(metrics: dict[str, Any]) -> Iterator[PeakUsageSampler]:
     """Measure the resource usage of a ``with`` block, and store it in ``metrics``.
 
-    ``seconds`` is the wall time and ``cpu`` is the CPU time. ``memory`` (in bytes), ``threads`` and ``files`` are peak
-    values.
+    ``seconds`` is the wall time and ``cpu`` is the CPU time, with that of child processes. ``memory`` (in bytes),
+    ``threads`` and ``files`` are peak values.
     """
     peak_sampler = PeakUsageSampler()
     peak_sampler.start()
-    started_at, cpu_start = time.monotonic(), time.process_time()
+    started_at, cpu_start = time.monotonic(), read_own_cpu_seconds()
     try:
         yield peak_sampler
     finally:
         metrics["seconds"] = time.monotonic() - started_at
         peak_sampler.stop()
-        metrics["cpu"] = time.process_time() - cpu_start - peak_sampler.own_cpu_seconds
+        metrics["cpu"] = read_own_cpu_seconds() - cpu_start - peak_sampler.own_cpu_seconds
         metrics |= {
             "memory": _read_peak_memory_bytes(),
             "threads": peak_sampler.peak_thread_count,
@@ -108,9 +109,9 @@ def _measure_status(config: ConfigManager) -> dict[str, Any]:
         first_status = manager.status_cluster()
     for _ in range(2):
         manager.status_cluster()
-    started_at, cpu_start = time.monotonic(), time.process_time()
+    started_at, cpu_start = time.monotonic(), read_own_cpu_seconds()
     last_status = manager.status_cluster()
-    metrics |= {"seconds_next": time.monotonic() - started_at, "cpu_next": time.process_time() - cpu_start}
+    metrics |= {"seconds_next": time.monotonic() - started_at, "cpu_next": read_own_cpu_seconds() - cpu_start}
     manager.close()
     for status in (first_status, last_status):
         problems = [f"{node.name}: {node.state} {node.problem}" for node in status.nodes if node.state != "running"]
@@ -168,13 +169,13 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
     workers = get_worker_nodes(config.load())
     node_names = [config.load().head.host, *(node.name for node in workers)]
     with record_resource_usage(metrics) as peak_sampler:
-        started_at, cpu_start = time.monotonic(), time.process_time()
+        started_at, cpu_start = time.monotonic(), read_own_cpu_seconds()
         thread.start()
         state_tracker.wait_for_state(node_names, "running")
-        startup_metrics = {"seconds": time.monotonic() - started_at, "cpu": time.process_time() - cpu_start}
-        cpu_start, steady_state_start_time = time.process_time() - peak_sampler.own_cpu_seconds, time.monotonic()
+        startup_metrics = {"seconds": time.monotonic() - started_at, "cpu": read_own_cpu_seconds() - cpu_start}
+        cpu_start, steady_state_start_time = read_own_cpu_seconds() - peak_sampler.own_cpu_seconds, time.monotonic()
         time.sleep(STEADY_STATE_DURATION_SECONDS)  # the measurement interval
-        metrics["watch_cores"] = (time.process_time() - peak_sampler.own_cpu_seconds - cpu_start) / (
+        metrics["watch_cores"] = (read_own_cpu_seconds() - peak_sampler.own_cpu_seconds - cpu_start) / (
             time.monotonic() - steady_state_start_time
         )
         metrics["false_alarms"] = state_tracker.count_nodes_not_in_state("running")

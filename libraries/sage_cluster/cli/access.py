@@ -23,7 +23,7 @@ def dashboard(call: CliInvocation, port: int | None) -> None:
 
     Ctrl-C closes the tunnel. With token authentication, the URL logs in the first browser that opens it.
     """
-    with closing(call.create_manager()) as manager, ExitStack() as stack:
+    with closing(call.create_manager(only=["head"])) as manager, ExitStack() as stack:
         login = OneTimeLogin(manager.head.token())
         try:
             preferred_port = call.config_manager.load().head.dashboard_port if port is None else port

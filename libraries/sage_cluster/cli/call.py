@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -66,11 +66,16 @@ class CliInvocation:
             raise NodeError(f"there is no node {name} in this cluster", fix=f"the nodes are: {', '.join(nodes)}")
         return nodes[name]
 
-    def create_manager(self, report_progress: Callable[[str, str], None] | None = None) -> ClusterManager:
-        """Create the cluster manager. In a terminal, first prompt for the passphrases of SSH keys."""
+    def create_manager(
+        self, report_progress: Callable[[str, str], None] | None = None, *, only: Collection[str] = ()
+    ) -> ClusterManager:
+        """Create the cluster manager. In a terminal, first prompt for the passphrases of SSH keys.
+
+        ``only`` names the nodes that the command uses, if it does not use all. The head is "head".
+        """
         from sage_cluster.cluster_manager import ClusterManager
 
-        ask_for_passphrases(self)
+        ask_for_passphrases(self, only)
         return (
             ClusterManager(self.config_manager, report=report_progress)
             if report_progress
@@ -135,12 +140,14 @@ def with_operation_options(command: Callable[..., None]) -> Callable[..., None]:
     return add_wait_option(quiet_option()(json_option()(click.pass_obj(command))))
 
 
-def query_cluster(call: CliInvocation, query: Callable[[ClusterManager], QueryResultT]) -> QueryResultT:
+def query_cluster(
+    call: CliInvocation, query: Callable[[ClusterManager], QueryResultT], only: Collection[str] = ()
+) -> QueryResultT:
     """Call a read-only function with a new cluster manager, and return its result.
 
     The manager's SSH connections are closed afterwards.
     """
-    with closing(call.create_manager()) as manager:
+    with closing(call.create_manager(only=only)) as manager:
         return query(manager)
 
 
@@ -186,12 +193,14 @@ def print_json_or_text(value: object, print_text: Callable[[], None]) -> None:
         print_text()
 
 
-def print_nodes_and_exit(call: CliInvocation, query: Callable[[ClusterManager], list[NodeStatus]]) -> None:
+def print_nodes_and_exit(
+    call: CliInvocation, query: Callable[[ClusterManager], list[NodeStatus]], only: Collection[str] = ()
+) -> None:
     """Print the status of nodes, then exit: with 0 if all of them are running, otherwise with 1."""
     from sage_cluster.cli.console import print_node_problems, print_nodes
 
     nodes, supervisor_state_by_node = query_cluster(
-        call, lambda manager: (query(manager), manager.supervision.states())
+        call, lambda manager: (query(manager), manager.supervision.states()), only
     )
     if wants_json():
         print_json([asdict(node) for node in nodes])

@@ -56,6 +56,19 @@ class JobClient:
             sys.stderr.writelines(lines if "--verbose" in arguments else _shorten_traceback(lines))
         return process.returncode
 
+    def submit_job(self, request: dict[str, Any]) -> None:
+        """Submit a job whose runtime environment refers to no local file."""
+        self._request("POST", "jobs/", json.dumps(request).encode())
+
+    def stop_job(self, submission_id: str) -> None:
+        self._request("POST", f"jobs/{quote(submission_id, safe='')}/stop")
+
+    def fetch_job_logs(self, submission_id: str) -> str:
+        """Return a job's output as the Jobs API has it."""
+        return str(
+            json.loads(self._request("GET", f"jobs/{quote(submission_id, safe='')}/logs") or "{}").get("logs", "")
+        )
+
     def list_jobs(self) -> list[dict[str, Any]]:
         """Return all jobs, oldest first."""
         return sorted(json.loads(self._request("GET", "jobs/") or "[]"), key=lambda job: job.get("start_time") or 0)
@@ -160,7 +173,8 @@ class JobClient:
                 return response_body
             if response.status == HTTPStatus.NOT_FOUND and method == "GET":
                 return None
-            problem = f"status {response.status}: {response_body[-500:].decode(errors='replace')}"
+            text = "".join(_shorten_traceback(response_body.decode(errors="replace").splitlines(keepends=True)))
+            problem = f"status {response.status}: {text.strip()[-500:]}"
         raise NodeError(
             f"the dashboard failed at {method} /api/{path}: {escape_control_characters(problem)}",
             where="head",
@@ -183,5 +197,5 @@ def _shorten_traceback(lines: Iterable[str]) -> Iterator[str]:
 @contextmanager
 def open_job_client(call: CliInvocation) -> Iterator[JobClient]:
     """Open an SSH tunnel to the dashboard, and yield a client that uses it. Raises NodeError or SshError."""
-    with closing(call.create_manager()) as manager, manager.head.tunnel() as port:
+    with closing(call.create_manager(only=["head"])) as manager, manager.head.tunnel() as port:
         yield JobClient(port, call.config_manager.load().deploy.timeout, manager.head.token())

@@ -48,11 +48,20 @@ class JobFollower:
         except KeyboardInterrupt:
             click.echo(f"the job runs on; to end it: sage-cluster job stop {self._id}", err=True)
             raise
-        exit_status, text = EXIT_STATUS_AND_TEXT_BY_STATE[job["status"]]
-        click.secho(f"Job '{self._id}' {text}", fg="red" if exit_status else "green")
-        if job["status"] == "FAILED" and (message := shorten_ray_message(job.get("message"))):
+        self._print_state(job)
+        return EXIT_STATUS_AND_TEXT_BY_STATE[job["status"]][0]
+
+    def report_state(self) -> None:
+        """Print the job's present state in the words of `ray job status`."""
+        self._print_state(self._fetch_job())
+
+    def _print_state(self, job: dict[str, Any]) -> None:
+        if outcome := EXIT_STATUS_AND_TEXT_BY_STATE.get(job["status"]):
+            click.secho(f"Job '{self._id}' {outcome[1]}", fg="red" if outcome[0] else "green")
+        else:
+            click.echo(f"Status for job '{self._id}': {job['status']}")
+        if job["status"] not in {"SUCCEEDED", "STOPPED"} and (message := shorten_ray_message(job.get("message"))):
             click.echo(f"Status message: {message}")
-        return exit_status
 
     def has_marker(self, marker: str) -> bool:
         """Return whether Ray has this job, and from the submission with ``marker``. Raises UnknownOutcomeError."""
@@ -74,8 +83,9 @@ class JobFollower:
                 if not self._print_rest() and not is_complete:
                     click.secho("the end of the job's output may be missing", fg="yellow", err=True)
                 break
+        start_time = time.monotonic()
         while job["status"] not in EXIT_STATUS_AND_TEXT_BY_STATE:
-            time.sleep(POLL_SECONDS)
+            time.sleep(min(POLL_SECONDS, 0.1 + (time.monotonic() - start_time) / 20))
             job = self._fetch_job()
         return job
 

@@ -88,11 +88,12 @@ def status(call: CliInvocation, should_wait: bool, name: str) -> None:
     With --wait, exits with 0 if the job succeeds, 1 if it fails, 4 if it is stopped, and 3 if its outcome is unknown.
     """
     from sage_cluster.cli.job_client import open_job_client
+    from sage_cluster.cli.job_outcome import JobFollower
 
     if should_wait:
         sys.exit(_follow_job(call, name, print_output=False))
     with open_job_client(call) as client:
-        sys.exit(client.run_ray_job_command("status", "--", client.find_submission_id(name)))
+        JobFollower(client, client.find_submission_id(name)).report_state()
 
 
 @job.command()
@@ -119,7 +120,7 @@ def logs(call: CliInvocation, follow: bool, name: str) -> None:
                 text = client.read_job_output(submission_id)
             # A pending job has no output yet, and an earlier job may have had its id.
             if not text and (client.is_pending(submission_id) or not print_saved_output(call, submission_id)):
-                sys.exit(client.run_ray_job_command("logs", "--", submission_id))
+                text = client.fetch_job_logs(submission_id)
         click.echo(text.lstrip("\0"), nl=False, color=True)  # a log that 0.5.0 pruned has a hole
     except NodeError:
         if not print_saved_output(call, name):
@@ -133,12 +134,17 @@ def logs(call: CliInvocation, follow: bool, name: str) -> None:
 def stop(call: CliInvocation, no_wait: bool, name: str) -> None:
     """Stop a job and wait until it has ended."""
     from sage_cluster.cli.job_client import open_job_client
+    from sage_cluster.cli.job_outcome import UNKNOWN_OUTCOME_EXIT_STATUS, JobFollower
 
     with open_job_client(call) as client:
         submission_id = client.find_submission_id(name)
         if not no_wait and client.is_pending(submission_id):
             click.secho(PENDING_STOP_NOTE, fg="yellow", err=True)
-        sys.exit(client.run_ray_job_command("stop", *["--no-wait"] * no_wait, "--", submission_id))
+        client.stop_job(submission_id)
+        if no_wait:
+            click.echo(f"Attempting to stop job '{submission_id}'")
+        elif JobFollower(client, submission_id).report_outcome(print_output=False) == UNKNOWN_OUTCOME_EXIT_STATUS:
+            sys.exit(UNKNOWN_OUTCOME_EXIT_STATUS)
 
 
 @job.command()

@@ -70,7 +70,7 @@ def logs(
         if any(reader.has_failed for reader in readers):
             sys.exit(1)
 
-    query_cluster(call, read_logs)
+    query_cluster(call, read_logs, [node.name for node in selected_nodes])
 
 
 class _LogReader:

@@ -35,6 +35,7 @@ from sage_cluster.cli.status import status, wait
 from sage_cluster.cli.submit import submit
 from sage_cluster.cli.supervision import pause, resume, supervise, supervisor
 from sage_cluster.errors import SageError
+from sage_cluster.ssh.option_memory import remember_ssh_options
 
 DESIRED_OPEN_FILE_LIMIT = 65536
 """The open-file limit to request.
@@ -89,6 +90,8 @@ def main(ctx: click.Context, config: Path | None, wait: float) -> None:
     if config_path := config or os.environ.get("SAGE_CONFIG"):
         hand_back_own_files_at_exit(Path(config_path).parent)  # the cluster's state files are beside it
     ctx.obj = CliInvocation(config, wait)
+    if ctx.invoked_subcommand != "supervise":  # a supervisor has to notice an edited ~/.ssh/config
+        ctx.with_resource(remember_ssh_options())
     warnings.formatwarning = lambda message, *_: f"warning: {message}\n"
     warning_handler = logging.StreamHandler()
     warning_handler.setLevel(logging.WARNING)

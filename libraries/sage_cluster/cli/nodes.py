@@ -73,7 +73,7 @@ def head_move(call: CliInvocation, address: str, no_check: bool, yes: bool) -> N
 @click.pass_obj
 def head_status(call: CliInvocation) -> None:
     """Show the state of the head."""
-    print_nodes_and_exit(call, lambda manager: [manager.head.status()])
+    print_nodes_and_exit(call, lambda manager: [manager.head.status()], ["head"])
 
 
 @click.group(cls=Group)

@@ -15,6 +15,7 @@ import click
 from sage_cluster.errors import PassphraseWantedError, SageError
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
     from pathlib import Path
 
     from sage_cluster.cli.call import CliInvocation
@@ -22,9 +23,10 @@ if TYPE_CHECKING:
 MAX_PASSPHRASE_ATTEMPTS = 3
 
 
-def ask_for_passphrases(call: CliInvocation) -> None:
+def ask_for_passphrases(call: CliInvocation, only: Collection[str] = ()) -> None:
     """Prompt for the passphrase of each SSH key that needs one. Do nothing if stdin is not a terminal.
 
+    ``only`` names the nodes whose keys are needed beside the head's; the default is all.
     Key errors other than a missing passphrase are ignored here. The SSH login reports them later.
     """
     if not sys.stdin.isatty():
@@ -38,8 +40,9 @@ def ask_for_passphrases(call: CliInvocation) -> None:
     config = call.config_manager.load()
     settings = config.ssh
     checked_key_settings = set()
+    nodes = (get_head_node(config), *get_worker_nodes(config))
     routes = map_in_parallel(
-        (get_head_node(config), *get_worker_nodes(config)),
+        [node for node in nodes if not only or node.name in only or node.role == "head"],
         lambda node: resolve_route(node.target.host, node.target.port, apply_target_overrides(node.target, settings)),
         settings.max_connections,
     )

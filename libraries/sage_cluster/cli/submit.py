@@ -1,4 +1,4 @@
-"""The `sage-cluster submit` command, which uploads a working directory and runs `ray job submit`.
+"""The `sage-cluster submit` command, which uploads a working directory and submits a job.
 
 Files with secrets are not uploaded.
 """
@@ -89,7 +89,7 @@ def submit(
 ) -> None:
     """Run a job on the cluster and stream its output.
 
-    Uses `ray job submit` through an SSH tunnel. Secrets, caches and files in .gitignore or .rayignore are not
+    Uses Ray's Jobs API through an SSH tunnel. Secrets, caches and files in .gitignore or .rayignore are not
     uploaded; `!NAME` in .rayignore includes a file. A link or a name that only suggests a secret is refused until
     .rayignore decides on it. The limit is 100 MiB after compression.
 
@@ -103,17 +103,10 @@ def submit(
       sage-cluster submit --no-wait --working-dir app -- python train.py --epochs 3
     """
     import secrets
-    import tempfile
-
-    import yaml
 
     from sage_cluster.cli.job_client import open_job_client
-    from sage_cluster.cli.job_outcome import (
-        SUBMISSION_MARKER_KEY,
-        UNKNOWN_OUTCOME_EXIT_STATUS,
-        JobFollower,
-        UnknownOutcomeError,
-    )
+    from sage_cluster.cli.job_outcome import SUBMISSION_MARKER_KEY, JobFollower
+    from sage_cluster.cli.job_submission import Submission
     from sage_cluster.deployment.exposed_secrets import refuse_exposed_secrets
 
     if len(arguments) == 1 and " " in arguments[0] and not os.path.lexists(Path(working_dir or ".", arguments[0])):
@@ -124,28 +117,20 @@ def submit(
     if not no_upload:
         job_runtime_env["working_dir"] = working_dir or job_runtime_env.get("working_dir") or "."
     archives = _pack_directories(call, job_runtime_env)
-    options = [f"--{name.replace('_', '-')}={value}" for name, value in ray_options.items() if value is not None]
     marker = secrets.token_hex(8)  # with the id, it finds the job even if Ray's answer is lost
-    job_id, metadata = submission_id or f"raysubmit_{marker}", json.loads(metadata_json or "{}")
-    options += [f"--metadata-json={json.dumps(metadata | {SUBMISSION_MARKER_KEY: marker})}"]
-    options += [f"--submission-id={job_id}", "--no-wait", *["--verbose"] * verbose]
-    # The variables go into a private file, since other users can read a command line.
-    with open_job_client(call) as client, tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+    metadata = json.loads(metadata_json or "{}") | {SUBMISSION_MARKER_KEY: marker}
+    options = {name: value for name, value in ray_options.items() if value is not None}
+    submission = Submission(
+        submission_id or f"raysubmit_{marker}", arguments, job_runtime_env, metadata, options, verbose
+    )
+    with open_job_client(call) as client:
         for path_reference, archive in archives:
             path_reference.set_value(client.upload_archive(archive))
-        yaml.safe_dump(job_runtime_env, file)
-        file.flush()
-        exit_status = client.run_ray_job_command("submit", *options, "--runtime-env", file.name, "--", *arguments)
-        follower = JobFollower(client, job_id)
-        try:
-            if exit_status and not follower.has_marker(marker):
-                sys.exit(exit_status)
-        except UnknownOutcomeError as error:
-            click.secho(str(error), fg="red", err=True)
-            sys.exit(UNKNOWN_OUTCOME_EXIT_STATUS)
+        if exit_status := submission.send(client):
+            sys.exit(exit_status)
         if not no_wait:
-            sys.exit(follower.report_outcome(print_output=True))
-    click.echo("From this machine, use 'sage-cluster job' in place of 'ray job'.", err=True)
+            sys.exit(JobFollower(client, submission.id).report_outcome(print_output=True))
+    click.echo(f"To follow it: sage-cluster job logs --follow {submission.id}", err=True)
 
 
 def _read_runtime_env(yaml_path: str | None, json_text: str | None) -> dict[str, Any]:

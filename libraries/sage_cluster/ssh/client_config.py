@@ -20,6 +20,7 @@ from pathlib import Path
 from sage_cluster.config.schema import SshConfig
 from sage_cluster.config.workers import DEFAULT_SSH_PORT
 from sage_cluster.errors import SshError
+from sage_cluster.ssh.option_memory import recall_or_read
 from sage_cluster.ssh.text import escape_control_characters
 
 SYSTEM_SSH_CONFIG_PATH = Path("/etc/ssh/ssh_config")
@@ -135,7 +136,7 @@ def _load_host_options(host: str, port: int, settings: SshConfig) -> Mapping[str
     argv = [ssh_path, "-G", "-T", *get_config_file_arguments()]
     argv += ["-p", str(port)] if port != DEFAULT_SSH_PORT else []
     argv += ["-l", settings.user] if "user" in settings.model_fields_set else []
-    return _read_effective_ssh_options((*argv, "--", host))
+    return recall_or_read((*argv, "--", host), _read_effective_ssh_options)
 
 
 def _get_passwd_home() -> Path | None:

@@ -131,7 +131,7 @@ def test_any_command_line_ends_without_a_traceback(
     def no_node(*_: object, **__: object) -> None:
         raise ConfigError("a node would be asked", where="here", fix="none is needed")
 
-    monkeypatch.setattr("sage_cluster.ssh.pool.SshPool.run", no_node)
+    monkeypatch.setattr("sage_cluster.ssh.pool.SshPool.get_connection", no_node)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     file = tmp_path / "config.yaml"

@@ -1,7 +1,6 @@
 """The exit status of `submit` and `job`, against a server that answers as Ray's Jobs API does."""
 
 import asyncio
-import json
 import threading
 from contextlib import nullcontext
 from types import SimpleNamespace
@@ -12,6 +11,7 @@ from aiohttp import web
 from sage_cluster.cli import job_client, job_outcome
 from tests.support.cluster_command import call, unreachable_cluster
 
+SUBMITTED = "Job 'train' submitted successfully\n"
 SUBMIT = ("submit", "--no-upload", "--submission-id", "train", "--", "x")
 
 
@@ -40,15 +40,19 @@ def ray(tmp_path, monkeypatch):
             await socket.receive()
         return socket
 
-    def submit(_, subcommand, *arguments):
-        if subcommand == "submit" and not ray.state:
-            ray.state = ray.submitted_state
-            ray.metadata = ray.metadata or json.loads(arguments[0].removeprefix("--metadata-json="))
-        return ray.submit_status
+    async def submit(request):
+        if not ray.state:
+            ray.state, ray.metadata = ray.submitted_state, ray.metadata or (await request.json())["metadata"]
+        return web.Response(status=500 if ray.submit_status else 200)
+
+    async def stop(_):
+        ray.state = "STOPPED"
+        return web.Response()
 
     application = web.Application()
     application.add_routes([web.get("/api/jobs/train", describe), web.get("/api/jobs/train/logs/tail", tail)])
     application.add_routes([web.get("/api/v0/logs/file", read_file)])
+    application.add_routes([web.post("/api/jobs/", submit), web.post("/api/jobs/train/stop", stop)])
     loop, runner = asyncio.new_event_loop(), web.AppRunner(application)
     loop.run_until_complete(runner.setup())
     loop.run_until_complete(web.TCPSite(runner, "127.0.0.1", 0).start())
@@ -56,7 +60,6 @@ def ray(tmp_path, monkeypatch):
     client = job_client.JobClient(runner.addresses[0][1], 5, "")
     monkeypatch.setenv("SAGE_CONFIG", str(unreachable_cluster(tmp_path)))
     monkeypatch.setattr(job_client, "open_job_client", lambda _: nullcontext(client))
-    monkeypatch.setattr(job_client.JobClient, "run_ray_job_command", submit)
     for name, seconds in {"POLL_SECONDS": 0.01, "RECONNECT_SECONDS": 0.05, "REQUEST_TIMEOUT_SECONDS": 1}.items():
         monkeypatch.setattr(job_outcome, name, seconds)
     yield ray
@@ -78,7 +81,7 @@ def test_the_outcome_is_the_exit_status(ray, state, status):
 def test_a_broken_stream_is_followed_on_without_repeating_output(ray, first):
     ray.streams = [first, (["1", "\n2\n3", "\n"], "SUCCEEDED", "closed")]
     result = call(*SUBMIT)
-    assert (result.exit_code, result.stdout) == (0, "1\n2\n3\nJob 'train' succeeded\n")
+    assert (result.exit_code, result.stdout) == (0, f"{SUBMITTED}1\n2\n3\nJob 'train' succeeded\n")
 
 
 def test_following_the_output_of_a_failed_job_succeeds_and_admits_a_gap(ray):
@@ -111,7 +114,7 @@ def test_the_job_of_a_simultaneous_submission_is_not_taken_for_ones_own(ray):
 
 def test_output_after_a_byte_that_ray_cannot_decode_is_printed(ray):
     ray.streams, ray.log = [(["1\n"], "SUCCEEDED", "closed")], b"1\r\n\x80\n2\n"
-    assert call(*SUBMIT).stdout == "1\n\ufffd\n2\nJob 'train' succeeded\n"
+    assert call(*SUBMIT).stdout == f"{SUBMITTED}1\n\ufffd\n2\nJob 'train' succeeded\n"
     ray.submit_status = 1
     result = call("job", "logs", "train")
     assert (result.exit_code, result.stdout) == (0, "1\n\ufffd\n2\n")
@@ -119,7 +122,23 @@ def test_output_after_a_byte_that_ray_cannot_decode_is_printed(ray):
 
 def test_stopping_a_pending_job_says_why_it_waits(ray):
     ray.state = "PENDING"
-    assert "once it has got its resources" in call("job", "stop", "train").stderr
+    result = call("job", "stop", "train")
+    assert "once it has got its resources" in result.stderr
+    assert (result.exit_code, result.stdout) == (0, "Job 'train' was stopped\n")
+
+
+@pytest.mark.parametrize(
+    ("state", "text"),
+    [
+        ("RUNNING", "Status for job 'train': RUNNING\nStatus message: why\n"),
+        ("FAILED", "Job 'train' failed\nStatus message: why\n"),
+        ("SUCCEEDED", "Job 'train' succeeded\n"),
+    ],
+)
+def test_a_status_has_rays_words_and_succeeds_in_any_state(ray, state, text):
+    ray.state = state
+    result = call("job", "status", "train")
+    assert (result.exit_code, result.stdout) == (0, text)
 
 
 def test_of_rays_traceback_only_the_error_is_shown():

@@ -33,7 +33,10 @@ class Client:
         return True
 
     def upload_archive(self, archive):
-        return zipfile.ZipFile(io.BytesIO(archive.data)).namelist()[:-1]
+        return f"gcs://{','.join(zipfile.ZipFile(io.BytesIO(archive.data)).namelist()[:-1])}"
+
+    def submit_job(self, request):
+        self.environment, self.arguments = request["runtime_env"], request
 
     def run_ray_job_command(self, _, *arguments):
         at = arguments.index("--runtime-env")
@@ -62,28 +65,38 @@ def test_every_option_of_ray_is_known():
 
 
 @pytest.mark.parametrize(
-    ("given", "passed"),
+    ("given", "sent"),
     [
+        ("--job-id a --entrypoint-memory 0 -- x --no-wait", {"submission_id": "a", "entrypoint_memory": 0}),
         (
-            "--job-id a --entrypoint-memory 0 -- x --no-wait",
-            "--entrypoint-memory=0 --submission-id=a --no-wait -- x --no-wait",
+            '--entrypoint-resources {"a":1} -- x --no-wait',
+            {"entrypoint": "x --no-wait", "entrypoint_resources": {"a": 1}},
         ),
-        ("x -v --address a", "--submission-id=ID --no-wait -- x -v --address a"),
-        ("x --no-upload --working-dir src", "--submission-id=ID --no-wait -- x --no-upload --working-dir src"),
+        ("x -v --address a", {"entrypoint": "x -v --address a"}),
+        ("x --no-upload --working-dir src", {"entrypoint": "x --no-upload --working-dir src"}),
     ],
 )
-def test_options_are_told_from_the_command(client, given, passed):
+def test_options_are_told_from_the_command(client, given, sent):
     assert ".env (secret" in call("submit", *given.split()).stderr
-    assert client.arguments == passed
+    assert {name: client.arguments[name] for name in sent} == sent
+
+
+@pytest.mark.parametrize(
+    "given",
+    ["-v", "--log-color true", '--runtime-env-json {"pip":"env.yaml"}', '--runtime-env-json {"unknown":1}'],
+)
+def test_rays_client_gets_what_only_it_reads_or_checks(client, given):
+    call("submit", *given.split(), "--entrypoint-memory", "0", "--", "x", "-y")
+    assert re.fullmatch(r".*--entrypoint-memory=0 .*--submission-id=ID --no-wait .*-- x -y", client.arguments)
 
 
 @pytest.mark.parametrize(
     ("given", "environment"),
     [
-        ("", {"working_dir": ["env.yaml", "src/a.py"]}),
-        ("--runtime-env env.yaml", {"working_dir": ["a.py"], "env_vars": {"V": "3.10"}}),
+        ("", {"working_dir": "gcs://env.yaml,src/a.py"}),
+        ("--runtime-env env.yaml", {"working_dir": "gcs://a.py", "env_vars": {"V": "3.10"}}),
         ('--working-dir s3://b/a.zip --runtime-env-json {"working_dir":"src"}', {"working_dir": "s3://b/a.zip"}),
-        ('--no-upload --runtime-env-json {"py_modules":["src"]}', {"py_modules": [["src/a.py"]]}),
+        ('--no-upload --runtime-env-json {"py_modules":["src"]}', {"py_modules": ["gcs://src/a.py"]}),
     ],
 )
 def test_the_runtime_environment_takes_effect(client, given, environment):
@@ -109,12 +122,12 @@ def test_wrong_usage_submits_nothing(client, given):
 
 def test_the_users_metadata_is_kept(client):
     call("submit", "--metadata-json", '{"team": "a"}', "--", "x")
-    assert client.arguments.startswith('--metadata-json={"team": "a", ')
+    assert client.arguments["metadata"]["team"] == "a"
 
 
 def test_a_command_in_one_argument_runs_in_a_shell(client):
     call("submit", "--", "a && b > c")
-    assert client.arguments.endswith(" -- sh -c a && b > c")
+    assert client.arguments["entrypoint"] == "sh -c 'a && b > c'"
 
 
 def test_a_driver_that_was_not_submitted_is_named_with_its_process(monkeypatch):
