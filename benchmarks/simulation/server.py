@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 import shlex
 import socket
 import sys
@@ -14,12 +13,11 @@ from typing import Any
 import asyncssh
 
 from benchmarks.simulation.answers import SimulatedCluster
-from sage_cluster.nodes.program import ANSWER_PREFIX, PYTHON_LAUNCHER_SCRIPT
+from sage_cli.node_call import loader, server
+from sage_cli.node_call.packer import LOADER
 
 SSH_USER = "sage"
 MAX_CONCURRENT_LOGINS = 100
-SHELL_ARGUMENT_PATTERN = re.compile(r"""(?:[^\s'"]|'[^']*'|"[^"]*")+""")
-"""Matches one argument in a command line that was quoted by `shlex.join`."""
 
 
 def make_loopback_addresses(count: int) -> list[str]:
@@ -81,39 +79,35 @@ def _find_free_port() -> int:
 
 async def _handle_command(cluster: SimulatedCluster, process: asyncssh.SSHServerProcess[bytes]) -> None:
     """Send a simulated reply to an SSH command, without executing the command."""
-    arguments = SHELL_ARGUMENT_PATTERN.findall(process.command or "")
-    # Skip the shell's name and the program's source, because shlex is slow to parse that source.
-    command_index = arguments.index(shlex.quote(PYTHON_LAUNCHER_SCRIPT)) + 3
-    command, prompt, nonce = shlex.split(" ".join(arguments[command_index : command_index + 3]))
-    if prompt:
-        process.stdout.write(f"{prompt}\n".encode())
-    await process.stdin.readline()  # the line for a shell that has taken over
-    if not (request := (await process.stdin.readline()).partition(b" ")[2]):
-        process.exit(1)  # the client has left
-        return
-    address, spec = str(process.get_extra_info("sockname")[0]), json.loads(request)
+    *_, prompt, prefix = shlex.split((process.command or "").rpartition(shlex.quote(LOADER))[2])
+    process.stdout.write(f"{prompt}{loader.BYTECODE_TAG}\n".encode())
+    address = str(process.get_extra_info("sockname")[0])
+    accepted: dict[int, Any] = {}
 
-    if command == "watch":
-        await _send_heartbeats(cluster, process, address, spec)
-    elif command == "probe_repeatedly":
-        await _answer_repeated_probes(cluster, process, address, spec)
-    else:
-        await process.stdin.read()
-        reply_line = f"{ANSWER_PREFIX}{nonce}{json.dumps(cluster.build_reply(address, command, spec))}\n"
-        process.stdout.write(reply_line.encode())
-        process.exit(0)
+    def send(number: int, kind: str, text: str = "") -> None:
+        process.stdout.write(f"{prefix}{server.MESSAGE_MARK}{number} {kind} {text}\n".encode())
 
-
-async def _answer_repeated_probes(
-    cluster: SimulatedCluster, process: asyncssh.SSHServerProcess[bytes], address: str, spec: dict[str, Any]
-) -> None:
-    request = b"first"
-    while request:
-        process.stdout.write(
-            f"{spec['message_frame']}{json.dumps(cluster.build_reply(address, 'probe', spec))}\n".encode()
-        )
-        request = await process.stdin.readline()
+    while message := await _read_message(process):
+        if "input" in message:
+            request = accepted.pop(number := message["number"])
+            reply = cluster.build_reply(address, request["call"][-1][1], request["argument"])
+            send(number, server.OUTPUT, f"{prefix}{json.dumps(reply)}")
+            send(number, server.ENDED, json.dumps([0, "", False]))
+        elif "number" in message:
+            accepted[message["number"]] = message
+            send(message["number"], server.ACCEPTED)
+        elif message["call"][-1][1] == "watch":
+            await _send_heartbeats(cluster, process, address, message["argument"])
     process.exit(0)
+
+
+async def _read_message(process: asyncssh.SSHServerProcess[bytes]) -> Any:  # noqa: ANN401 - JSON
+    """Return the client's next message, or None if the client has left."""
+    try:
+        header = await process.stdin.readuntil(b" ")
+        return json.loads(await process.stdin.readexactly(int(header.rpartition(b":")[2])))
+    except asyncio.IncompleteReadError:
+        return None
 
 
 async def _send_heartbeats(
@@ -131,7 +125,6 @@ async def _send_heartbeats(
         await stdin_eof_future
     finally:
         unregister_callback()
-    process.exit(0)
 
 
 if __name__ == "__main__":

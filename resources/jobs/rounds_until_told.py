@@ -38,3 +38,4 @@ while not ENOUGH.exists():
         print("running", flush=True)
 print(f"{rounds} rounds, {wrong} wrong", flush=True)
 print(f"answer {'right' if not wrong else 'wrong'}", flush=True)
+ray.shutdown()  # at exit, Ray would first sleep for half a second

@@ -25,3 +25,4 @@ tasks = [
     if node["Alive"]
 ]
 print(json.dumps(ray.get(tasks, timeout=60 * SLOWDOWN)))
+ray.shutdown()  # at exit, Ray would first sleep for half a second

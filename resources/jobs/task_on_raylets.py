@@ -38,3 +38,4 @@ for task in ray.wait(tasks, num_returns=len(tasks), timeout=float(seconds))[0]:
         print("ran on", ray.get(task), flush=True)
     except ray.exceptions.RayError as error:
         print("failed:", error, flush=True)
+ray.shutdown()  # at exit, Ray would first sleep for half a second

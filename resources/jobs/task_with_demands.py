@@ -23,3 +23,4 @@ def describe() -> str:
 task = describe.remote()
 print("running", flush=True)
 print(f"answer {ray.get(task, timeout=30 * SLOWDOWN)}", flush=True)
+ray.shutdown()  # at exit, Ray would first sleep for half a second

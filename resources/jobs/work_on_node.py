@@ -46,3 +46,4 @@ while not ray.get(signal.was_sent.remote()):
     time.sleep(0.1)
 print("running", flush=True)
 print(f"answer {ray.get(task, timeout=120 * SLOWDOWN)}", flush=True)
+ray.shutdown()  # at exit, Ray would first sleep for half a second

@@ -73,8 +73,8 @@
   subtle: true
 - name: a file in the user's home can replace a module of Python in every command on a node
   file: nodes/program.py
-  find: "-I -S -c"
-  put: "-S -c"
+  find: "*launcher, *arguments]"
+  put: "*launcher, *arguments[1:]]"
   harm: A script of the user that is named json.py or select.py in the home makes the node unusable.
   caught_by: field / Cluster Starts Despite Noisy Or Slow Shell Login Scripts
   subtle: true

@@ -31,13 +31,15 @@ class PipeStream:
     def __init__(self, argv: list[str], spoil: Callable[[bytes], bytes]) -> None:
         self._process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         self._spoil = spoil
+        self.first_line = ""
         self._rest = b""
         self._announced = 0
 
     def send(self, text: str) -> None:
         assert self._process.stdin
         with suppress(BrokenPipeError):
-            os.write(self._process.stdin.fileno(), text.encode())
+            self._process.stdin.write(text.encode())
+            self._process.stdin.flush()
 
     def upload(self, data: bytes, _deadline: object, _max_silence: float) -> None:
         assert self._process.stdin

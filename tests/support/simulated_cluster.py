@@ -68,7 +68,6 @@ class SimulatedCluster:
             (witnesses, "GRACE_AFTER_MAJORITY_SECONDS", 30),  # no request may outlive its operation
             (state_files, "STATE_ROOT", ""),
             (SshPool, "get_connection", lambda *_: connection),
-            (SshPool, "query_persistent_command", lambda *_: None),
             (RayNodes, "sync_shared_state", EXCHANGE),
             (RayNodes, "_call", self._call),
             (SupervisorProcess, "begin", lambda _: None),

@@ -18,6 +18,8 @@ TURN_TIMEOUT_SECONDS = 60
 class SimulatedStream(threading.Thread):
     """The node runs only during an upload, inside the context ``request()``, until it needs more input or ends."""
 
+    first_line = ""
+
     def __init__(self, function, spec, nonce, request):
         super().__init__(daemon=True)
         self._function, self._spec, self._nonce, self._request = function, spec, nonce, request
@@ -70,7 +72,8 @@ class SimulatedStream(threading.Thread):
 
 
 REPLACEMENTS = (
-    (session, "build_command_line", lambda _, function, spec, nonce, _prompt: (function, spec, nonce)),
+    (session, "build_command_line", lambda _, function, spec, nonce: (function, spec, nonce)),
+    (session, "encode_request", lambda *_: ""),
     (channel, "_read_stdin", lambda max_bytes, _: threading.current_thread().read_on_node(max_bytes)),
     (channel.Channel, "send", lambda _, message: threading.current_thread().send_from_node(message)),
     (channel.Channel, "send_heartbeats_in_background", nullcontext),

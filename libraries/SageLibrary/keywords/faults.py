@@ -507,7 +507,7 @@ class FaultKeywords(Component):
         Idle Ray workers and the status probe are omitted because they are short-lived.
         """
         names = {name for _, name in cluster_processes(self.context.lab, node)}
-        return {name for name in names if not name.startswith(("ray::IDLE", "sage-probe"))}
+        return {name for name in names if not name.startswith(("ray::IDLE", "sage-program"))}
 
     def _wait_for_first_alarm(
         self,

@@ -131,8 +131,7 @@ def _wrap_in_ray_environment(node: RayNode, remote_command: list[str], settings_
     The wrapper always uses sh, because the syntax for setting variables differs between shells.
     """
     from sage_cluster.nodes.container import build_container_command
-    from sage_cluster.nodes.program import build_command_line
-    from sage_cluster.on_node.private_input import encode_request
+    from sage_cluster.nodes.program import build_command_line, encode_request
     from sage_cluster.on_node.session.authentication import AUTH_DISABLED_ENVIRON
     from sage_cluster.on_node.session.shell_environ import export_environ
 
@@ -147,8 +146,17 @@ def _wrap_in_ray_environment(node: RayNode, remote_command: list[str], settings_
     # The whole wrapper runs in the container, not just the function.
     prefix = build_container_command(node.spec, "login") if "container" in node.spec else []
     spec = {key: value for key, value in node.spec.items() if key in LOCATING_KEYS}
-    request = b64encode(encode_request({**spec, "setup_commands": [], "settings_file": settings_file}).encode())
+    request = encode_request(export_environ, {**spec, "setup_commands": [], "settings_file": settings_file})
     export_environ_argv = build_command_line(node.spec["pythons"], export_environ, spec, "")
     return shlex.join(
-        [*prefix, "env", *env_assignments, "sh", "-c", *script_and_args, request.decode(), *export_environ_argv]
+        [
+            *prefix,
+            "env",
+            *env_assignments,
+            "sh",
+            "-c",
+            *script_and_args,
+            b64encode(request.encode()).decode(),
+            *export_environ_argv,
+        ]
     )

@@ -18,11 +18,10 @@ from sage_cluster.deployment.package import Package
 from sage_cluster.deployment.wheel import TRANSFER_CHUNK_BYTES, PackageFile
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
 from sage_cluster.nodes.answers import find_answer, new_nonce, parse_answer, parse_answer_as_type
-from sage_cluster.nodes.program import ANSWER_PREFIX, PROMPT, build_command_line
+from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line, encode_request
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.deploy.deploy import deploy, rollback
 from sage_cluster.on_node.deploy.export import EXPORT_CHUNK_BYTES
-from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.protocol import (
     ControllerDeployMessage,
     DeployMessage,
@@ -162,10 +161,10 @@ class NodeSession(Generic[ResponseT]):
         self._node_function = node_function
         self._answer_nonce, self._message_nonce = new_nonce(), new_nonce()
         request = {**spec, "env": {}, "message_frame": f"{ANSWER_PREFIX}{self._message_nonce}"}
-        argv = build_command_line(node.spec["pythons"], node_function, request, self._answer_nonce, PROMPT)
+        argv = build_command_line(node.spec["pythons"], node_function, request, self._answer_nonce)
         self._stream = pool.start_stream(node.target, argv, ANSWER_PREFIX)
         with suppress(ConnectionLostError):  # the first read reports why the program has ended
-            self._stream.send(encode_request(request))
+            self._stream.send(encode_request(node_function, request, self._stream.first_line))
         self._send_buffer = bytearray()
         self.bytes_sent = 0
         self.send({"begin": True, "env": node.spec["env"]})

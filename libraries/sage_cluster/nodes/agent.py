@@ -1,58 +1,49 @@
 """Runs the functions of `sage_cluster.on_node` on remote nodes.
 
-This is the only module that knows how Ray is run on a node. `sage_cluster.nodes.program` packs a function into a
-program, which is sent over SSH. `sage_cluster.nodes.answers` parses the reply.
+This is the only module that knows how Ray is run on a node. `sage_cluster.nodes.calls` carries each request
+and its reply.
 """
 
 from __future__ import annotations
 
 import json
-import logging
-import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
+from operator import itemgetter
 from pathlib import Path
-from typing import Protocol, TypeVar, cast
+from typing import Protocol, TypeVar
 
-from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError, SageError
+from sage_cluster.errors import CommandTimeoutError, NodeError, SageError
 from sage_cluster.nodes.answers import (
-    NoPythonError,
-    RemoteStdinConsumedError,
     WatchStream,
-    find_answer,
-    make_excerpt,
     make_message_reader,
     new_nonce,
-    parse_answer,
 )
+from sage_cluster.nodes.calls import NodeCall, call_node
 from sage_cluster.nodes.clock import warn_on_clock_skew
 from sage_cluster.nodes.container import Action, build_container_command, make_container_error
 from sage_cluster.nodes.fingerprint import compute_settings_fingerprint
-from sage_cluster.nodes.program import ANSWER_PREFIX, NO_PYTHON_MESSAGE, PROMPT, build_command_line
-from sage_cluster.nodes.prompted import InteractiveRemoteCall
+from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line, encode_request
 from sage_cluster.nodes.secret_options import find_secret_options
 from sage_cluster.nodes.spec import RayNode, get_health_check_timeout
 from sage_cluster.on_node import protocol
 from sage_cluster.on_node.cluster_record.record import CLUSTER_DEFINITION_KEY, exchange
 from sage_cluster.on_node.log_files.logs import read_job_output, read_log
-from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.ray_api import ray_view
 from sage_cluster.on_node.session.authentication import DRY_RUN_PLACEHOLDER, client_environ
 from sage_cluster.on_node.session.stop import kill_raylet, plan_stop, stop
 from sage_cluster.on_node.starting.held_start import held_start
 from sage_cluster.on_node.starting.start import plan_start, start, start_head
-from sage_cluster.on_node.starting.start_advice import get_system_limit_advice
-from sage_cluster.on_node.watching.probe import probe, probe_repeatedly
+from sage_cluster.on_node.watching.probe import probe
 from sage_cluster.on_node.watching.watch import watch
 from sage_cluster.ssh.pool import SshPool
-from sage_cluster.ssh.proof import advise_on_missing_answer, quote_output, run_with_proof
+from sage_cluster.ssh.proof import run_with_proof
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.state.auth_token import read_or_create_token, read_token
 
 SpecT = TypeVar("SpecT", bound=protocol.NodeSpec)
 ResponseT = TypeVar("ResponseT")
-log = logging.getLogger(__name__)
 MAX_RAYLETS_PER_QUERY = 250
 """The maximum number of raylets in one query, within whose time limit the head has to reach them all."""
 MIN_WATCH_IDLE_HEARTBEATS = 10
@@ -61,9 +52,6 @@ WATCH_IDLE_TIMEOUT_SECONDS = 20.0
 
 The timeout is extended if necessary to cover MIN_WATCH_IDLE_HEARTBEATS heartbeat intervals.
 """
-PERSISTENT_PROBE_PREFIX = f"{ANSWER_PREFIX}{new_nonce()}"
-PERSISTENT_PROBE_IDLE_SECONDS = 3.0
-"""Idle timeout of the Python process that a node keeps running for repeated probes."""
 
 
 class RequestVersionSource(Protocol):
@@ -141,7 +129,7 @@ class RayNodes:
         node: RayNode,
         request: StartRequest,
         timeout: float,
-        prepared_start: InteractiveRemoteCall[protocol.StartResponse] | None = None,
+        prepared_start: NodeCall[protocol.StartResponse] | None = None,
     ) -> protocol.StartResponse:
         """Start Ray within ``timeout`` seconds, unless it is already running.
 
@@ -150,21 +138,22 @@ class RayNodes:
         """
         spec = self._build_start_spec(node, request, timeout)
         with self._release_container_on_failure(node):
-            if prepared_start and _try_send(
-                prepared_start, f"{json.dumps({**spec, 'env': {}})}\n{_read_or_create_auth_token(node)}\n"
-            ):
-                return prepared_start.wait_for_response(_get_total_start_timeout(spec))
+            if prepared_start:
+                with closing(prepared_start):
+                    lines = f"{json.dumps({**spec, 'env': {}})}\n{_read_or_create_auth_token(node)}\n"
+                    if prepared_start.try_send(lines):
+                        return prepared_start.wait_for_response(_get_total_start_timeout(spec))
             return self._call_with_env(
                 node, start, spec, _get_total_start_timeout(spec), _read_or_create_auth_token(node)
             )
 
-    def prepare_worker_start(self, node: RayNode, timeout: float) -> InteractiveRemoteCall[protocol.StartResponse]:
+    def prepare_worker_start(self, node: RayNode, timeout: float) -> NodeCall[protocol.StartResponse]:
         """Launch a process on a worker in advance. The process waits, and starts Ray when `start` is called.
 
         The process may wait for up to ``timeout`` seconds, and then has another ``timeout`` seconds to start Ray.
         """
         spec = self._build_start_spec(node, StartRequest(), timeout)
-        return InteractiveRemoteCall(self._pool, node, held_start, spec, 2 * _get_total_start_timeout(spec))
+        return NodeCall(self._pool, node, held_start, spec, 2 * _get_total_start_timeout(spec), stdin=None)
 
     @warn_on_clock_skew
     def plan_start(self, node: RayNode, request: StartRequest) -> protocol.StartPlan:
@@ -241,19 +230,8 @@ class RayNodes:
     def probe(self, node: RayNode, *, include_versions: bool = False) -> protocol.ProbeResponse:
         """Query the state of a node. If ``include_versions`` is true, include its Python and Ray versions."""
         spec: protocol.ProbeSpec = {**node.spec, "versions": include_versions}
-        if not include_versions:
-            persistent_probe_spec: protocol.RepeatedProbeSpec = {
-                **spec,
-                "message_frame": PERSISTENT_PROBE_PREFIX,
-                "silence": PERSISTENT_PROBE_IDLE_SECONDS,
-            }
-            argv = build_command_line(node.spec["pythons"], probe_repeatedly, persistent_probe_spec, "")
-            request = encode_request({**persistent_probe_spec, "env": {}})
-            if line := self._pool.query_persistent_command(node.target, argv, PERSISTENT_PROBE_PREFIX, request):
-                answer = line.partition(PERSISTENT_PROBE_PREFIX)[2]
-                log.debug("%s: probe answered again: %s", node.name, make_excerpt(answer))
-                return parse_answer(probe, answer, node.name)
-        return self._call(node, probe, spec, node.spec["answer_timeout"])
+        # Those who wait for a node ask again soon, but a stopped node is left without any process.
+        return self._call(node, probe, spec, node.spec["answer_timeout"], may_be_repeated=itemgetter("processes"))
 
     def fetch_node_table(
         self, head: RayNode, *, address: str, new_raylets: Sequence[protocol.RayletEndpoint] = (), timeout: float = 0.0
@@ -433,10 +411,10 @@ class RayNodes:
         nonce = new_nonce()
         message_prefix = f"{ANSWER_PREFIX}{nonce}"
         spec: protocol.WatchSpec = {**node.spec, "message_frame": message_prefix, "silence": idle_timeout}
-        argv = build_command_line(node.spec["pythons"], watch, spec, "", PROMPT)
+        argv = build_command_line(node.spec["pythons"], watch, spec, "")
         # The heartbeat of a node that has no container yet comes before the prompt, and stands in for it.
         stream = self._pool.get_connection(node.target).start_stream(argv, ANSWER_PREFIX)
-        stream.send(encode_request({**spec, "env": {}}))
+        stream.send(encode_request(watch, {**spec, "env": {}}, stream.first_line))
         return WatchStream(stream, nonce, node.name)
 
     def _build_start_spec(self, node: RayNode, request: StartRequest, timeout: float) -> protocol.StartSpec:
@@ -490,77 +468,18 @@ class RayNodes:
         stdin: str = "",
         on_output: Callable[[str], None] | None = None,
         env: Mapping[str, str] | None = None,
+        may_be_repeated: Callable[[ResponseT], object] = lambda _: False,
     ) -> ResponseT:
         """Run a function on a node. Its request has ``env`` in place of the node's, and is followed by ``stdin``.
 
         A query gets no variables, because those of the configuration may differ from those of the running Ray.
         """
-        spec = cast(SpecT, {**spec, "env": dict(env or {})})
-        try:
-            return self._run_program(node, node_function, spec, timeout, stdin, on_output)
-        except RemoteStdinConsumedError:
-            call = InteractiveRemoteCall(self._pool, node, node_function, spec, timeout, stdin, use_terminal=True)
-            with closing(call):
-                return call.wait_for_response(timeout, on_output)
-
-    def _run_program(
-        self,
-        node: RayNode,
-        node_function: Callable[[SpecT], ResponseT],
-        spec: SpecT,
-        timeout: float,
-        stdin: str,
-        on_output: Callable[[str], None] | None,
-    ) -> ResponseT:
-        nonce, stdin = new_nonce(), encode_request(spec) + stdin
-        argv = build_command_line(node.spec["pythons"], node_function, spec, nonce)
-        log.debug("%s: %s", node.name, node_function.__name__)
-        try:
-            result = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)
-        except CommandTimeoutError as error:  # its quote of the command shows only the launcher
-            error.what = error.what.replace(f"'{shlex.join(argv)[:200]}'", f"the step '{node_function.__name__}'")
-            raise
-        answer = find_answer(result.stdout, nonce)
-        # The cluster record contains secrets, so it is not logged.
-        loggable_answer = (
-            "the record" if node_function.__name__ == exchange.__name__ else make_excerpt(answer or "nothing")
-        )
-        log.debug(
-            "%s: %s answered after %.2f s: %s", node.name, node_function.__name__, result.elapsed, loggable_answer
-        )
-        if answer is not None:
-            return parse_answer(node_function, answer, node.name)
-        if node.runs_in_container:
-            raise make_container_error(node.name, node.spec["container"], result.stderr)
-        if NO_PYTHON_MESSAGE in result.stderr:
-            raise NoPythonError(
-                escape_control_characters(result.stderr.strip()[-2000:]),
-                where=node.name,
-                fix="'sage-cluster start' installs one if cluster.python_version and cluster.ray_version are set; "
-                "for the node's own, set python_path or ray_command, to a wrapper script if it needs 'module load'",
-            )
-        output = quote_output(result)
-        if advice := get_system_limit_advice(output):
-            raise NodeError(
-                f"the node has run out of a resource: {output}", where=node.name, fix=f"{advice}; then try again"
-            )
-        raise NodeError(
-            f"'{node_function.__name__}' ended with status {result.returncode} and no answer: {output}",
-            where=node.name,
-            fix=advise_on_missing_answer(result, node.target),
-        )
+        request = {**spec, "env": dict(env or {})}
+        return call_node(self._pool, node, node_function, request, timeout, stdin, on_output, may_be_repeated)
 
 
 def _get_total_start_timeout(spec: protocol.StartSpec) -> float:
     return spec["timeout"] + 3 * spec["answer_timeout"] + get_health_check_timeout(spec)
-
-
-def _try_send(call: InteractiveRemoteCall[protocol.StartResponse], lines: str) -> bool:
-    try:
-        call.send(lines)
-    except ConnectionLostError:
-        return False
-    return True
 
 
 def _read_or_create_auth_token(node: RayNode) -> str:

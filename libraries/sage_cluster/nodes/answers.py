@@ -13,10 +13,10 @@ from typing import Any, TypeVar, cast
 
 from pydantic import TypeAdapter, ValidationError
 
+from sage_cli.node_call import loader
 from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.program import ANSWER_PREFIX
 from sage_cluster.on_node import protocol
-from sage_cluster.on_node.private_input import InputLostError
 from sage_cluster.on_node.starting.start import RayStartFailedError
 from sage_cluster.ssh.connection import SshStream
 from sage_cluster.ssh.text import escape_control_characters
@@ -77,9 +77,16 @@ def parse_answer(node_function: Callable[[SpecT], ResponseT], answer_json: str, 
                 answer.get("advice") or f"see 'sage-cluster logs {node_name}', correct the cause, then start again"
             )
             raise RayStartError(answer["problem"], where=node_name, fix=fix_advice, timed_out=timed_out)
-        if answer["kind"] == InputLostError.__name__:
+        if answer["kind"] == loader.INPUT_LOST:
             raise RemoteStdinConsumedError(
                 answer["problem"], where=node_name, fix="restrict that to interactive shells"
+            )
+        if answer["kind"] == loader.PYTHON_TOO_OLD:
+            raise NodeError(
+                f"the Python here is {answer['problem']}, and {'.'.join(map(str, loader.MIN_PYTHON))} or later is "
+                "required; let python_path, ray_command or conda_env name the environment that has Ray, through a "
+                "wrapper script if that needs module load",
+                where=node_name,
             )
         raise NodeError(answer["problem"], where=node_name, timed_out=timed_out)
     return cast(ResponseT, answer)

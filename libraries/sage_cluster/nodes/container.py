@@ -22,6 +22,7 @@ from typing import Any, Literal
 
 from sage_cluster.config.run_options import parse_run_options
 from sage_cluster.errors import NodeError
+from sage_cluster.on_node.place import get_place
 from sage_cluster.on_node.protocol import ContainerSpec, Heartbeat
 from sage_cluster.ssh.text import escape_control_characters
 
@@ -35,13 +36,13 @@ SCRIPT = "".join(
     re.sub(r"(?m)^ *(#.*\n)?", "", files(__package__).joinpath(name).read_text("utf-8"))
     for name in ("container_files.sh", "container.sh")
 )
-START_FUNCTIONS = frozenset({"start", "start_head", "held_start"})
-FUNCTIONS_WITHOUT_RAY = frozenset(
-    {"probe", "probe_repeatedly", "stop", "plan_stop", "read_log", "read_job_output", "list_hosted_work"}
-)
-"""The functions that must work although the image or the GPU driver is broken, if need be on the host."""
-HOST_MODULES = (".record", ".inventory", ".supervisor_home", ".authorized_keys", ".removal")
-"""The modules that need no Ray. The host's Python, if there is one, runs them faster and without the engine."""
+ACTION_BY_PLACE: Mapping[str, Action] = {
+    "host": "host",
+    "container or host": "query",
+    "image": "run",
+    "new container": "start",
+    "awaited container": "watch",
+}
 IDLE_HEARTBEAT: Heartbeat = {
     "running": [],
     "stopped": [],
@@ -56,23 +57,20 @@ IDLE_HEARTBEAT: Heartbeat = {
 
 def build_function_prefix(spec: Mapping[str, Any], node_function: Callable[..., object]) -> list[str]:
     """Return the prefix for a function of `sage_cluster.on_node`. It is empty if the function runs on the host."""
+    action = ACTION_BY_PLACE[get_place(node_function)]
     if "container" not in spec:
         return []
-    name = node_function.__name__
-    action: Action
-    if node_function.__module__.endswith(HOST_MODULES):
-        action = "host"
-    elif not spec["container"]["environment"]:
+    if action == "host":
+        return build_container_command(spec, action)
+    if not spec["container"]["environment"]:
         # The cluster has yet to switch to the image, or this controller has not read that it has.
-        if name in START_FUNCTIONS or name == "watch":
+        if action in ("start", "watch"):
             return []
         action = "guess"
     elif spec.get("is_trial"):
         action = "try"
-    elif name in FUNCTIONS_WITHOUT_RAY and not spec.get("versions"):
-        action = "query"
-    else:
-        action = "start" if name in START_FUNCTIONS else "watch" if name == "watch" else "run"
+    elif action == "query" and spec.get("versions"):
+        action = "run"
     return build_container_command(spec, action)
 
 

@@ -9,6 +9,7 @@ Check first whether `ProbeResponse` in `on_node/protocol/` already has the data;
    - Import `protocol` only under `if TYPE_CHECKING:`, and annotate the result with the TypedDict's plain name.
    - In modules that `probe` imports, import lazily what a status does not always need.
    - Raise `CannotError` for expected failures.
+   - Declare with `@runs_in` whether it runs on the host or in the image.
 2. Call it from a method of `RayNodes` in `nodes/agent.py`, and list it in `COMMANDS` of
    `tests/unit/sage_cluster/nodes/test_agent.py`.
 3. Add a manager method. One that changes the cluster calls `validate_operation_options` and works inside

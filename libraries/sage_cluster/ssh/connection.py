@@ -17,14 +17,13 @@ import time
 import weakref
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from functools import partial
 
 import paramiko
 from paramiko.common import OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
+from tenacity import Retrying, retry_if_exception, retry_if_exception_type, stop_after_delay, wait_fixed
 
 from sage_cli.waiting import Deadline
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, StaleConnectionError
-from sage_cluster.ssh.kept_commands import PersistentCommands
 from sage_cluster.ssh.target import Target
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down_socket
@@ -39,6 +38,7 @@ RETRY_INTERVAL_SECONDS = 0.5
 MAX_SESSIONS_PER_CONNECTION = 8  # sshd allows 10 (MaxSessions in sshd_config(5))
 MAX_OUTPUT_BYTES = 10_000_000
 MAX_LINE_BYTES = 10_000_000
+MAX_ERROR_BYTES = 2000
 KILLED_EXIT_STATUS = -1  # paramiko's exit status for a command killed by a signal, or whose connection broke
 GENERIC_CHANNEL_ERROR_MESSAGE = "Unable to open channel."
 """The message that paramiko uses when a channel fails to open and the reason is unavailable.
@@ -78,11 +78,6 @@ class SshConnection:
         self._transport = transport
         self._session_limiter = _SessionLimiter()
         self._streams: weakref.WeakSet[SshStream] = weakref.WeakSet()
-        # Use a weak reference, which the long-lived streams share. A reference cycle would keep a closed connection in
-        # memory until the next full garbage collection.
-        self._persistent_commands = PersistentCommands(
-            partial(SshConnection._open_stream, weakref.proxy(self), use_terminal=False)
-        )
         self.needs_terminal = False
         """Whether a login script reads standard input, so that streams need a pseudo-terminal."""
 
@@ -167,8 +162,6 @@ class SshConnection:
             try:
                 return self._run(argv, timeout, stdin, on_output)
             except SessionRefusedError:
-                if self._persistent_commands.stop_and_disable():
-                    continue
                 if any(stream.is_open for stream in self._streams):  # no wait would end a stream
                     raise
                 # Give up only after two refusals with no other command running: the server may not yet have noticed
@@ -222,22 +215,6 @@ class SshConnection:
             returncode, reader.get_text("stdout"), reader.get_text("stderr"), elapsed_seconds, reader.is_truncated
         )
 
-    def query_persistent_command(self, argv: Sequence[str], marker: str, first_input: str = "") -> str | None:
-        """Request a reply from a long-lived command on the node. Return the output line that contains ``marker``.
-
-        Return None if there is no reply (see `PersistentCommands.query_command`) or no SSH session is free. The request
-        counts towards the connection's session limit, so other commands may have to wait for it.
-        """
-        if not self._session_limiter.acquire(0):
-            return None
-        try:
-            return self._persistent_commands.query_command(argv, marker, first_input)
-        except StaleConnectionError:
-            self.close()  # Otherwise the next command would also wait for the stale connection.
-            return None
-        finally:
-            self._session_limiter.release()
-
     def start_stream(self, argv: Sequence[str], marker: str) -> SshStream:
         """Start a long-running command, and return a stream for its input and output.
 
@@ -248,8 +225,7 @@ class SshConnection:
         Raises ConnectionLostError or CommandTimeoutError.
         """
         for use_terminal in (True,) if self.needs_terminal else (False, True):
-            stream = self._open_stream(argv, use_terminal=use_terminal)
-            self._streams = weakref.WeakSet([*self._streams, stream])  # a copy, since other threads iterate
+            stream = self.open_stream(argv, self.answer_timeout, use_terminal=use_terminal)
             if stream.wait_for_marker(marker, FIRST_OUTPUT_TIMEOUT_SECONDS, CTRL_D if use_terminal else ""):
                 self.needs_terminal = use_terminal
                 return stream
@@ -260,16 +236,27 @@ class SshConnection:
             fix="check what this user's login scripts wait for there, and the node's load",
         )
 
-    def _open_stream(self, argv: Sequence[str], *, use_terminal: bool) -> SshStream:
-        with call_on_timeout(self.answer_timeout + 1, self.abort):
-            channel = self._open_channel(self.answer_timeout)
+    def open_stream(self, argv: Sequence[str], timeout: float, *, use_terminal: bool = False) -> SshStream:
+        """Start a lasting command within ``timeout`` seconds, and return its stream. Raises ConnectionLostError."""
+        # For sshd, a session that has just been closed still counts for a moment.
+        is_worth_waiting = retry_if_exception_type(SessionRefusedError) & retry_if_exception(
+            lambda _: not any(stream.is_open for stream in self._streams)
+        )
+        retrying = Retrying(retry=is_worth_waiting, stop=stop_after_delay(1), wait=wait_fixed(0.02), reraise=True)
+        return retrying(self._open_stream, argv, timeout, use_terminal)
+
+    def _open_stream(self, argv: Sequence[str], timeout: float, use_terminal: bool) -> SshStream:
+        with call_on_timeout(timeout + 1, self.abort):
+            channel = self._open_channel(timeout)
             try:
                 if use_terminal:
                     channel.get_pty("dumb")
                 channel.exec_command(shlex.join(argv).encode())
             except CONNECTION_ERRORS as error:
                 raise self.make_connection_lost_error(error) from error
-        return SshStream(self, channel, self._transport)
+        stream = SshStream(self, channel, self._transport, timeout)
+        self._streams = weakref.WeakSet([*self._streams, stream])  # a copy, since other threads iterate
+        return stream
 
     def _make_timeout_error(self, argv: Sequence[str], timeout: float, problem: str) -> CommandTimeoutError:
         return CommandTimeoutError(
@@ -356,7 +343,14 @@ class _SessionLimiter:
 class SshStream:
     """A long-running command with line-based input and output. Closing the stream ends the command's input."""
 
-    def __init__(self, connection: SshConnection, channel: paramiko.Channel, transport: ClientTransport) -> None:
+    def __init__(
+        self, connection: SshConnection, channel: paramiko.Channel, transport: ClientTransport, send_timeout: float
+    ) -> None:
+        self.first_line = ""
+        """The line that `wait_for_marker` has found."""
+        self._send_timeout = max(send_timeout, connection.answer_timeout)
+        self._errors, self._arrival = b"", threading.Event()
+        channel.in_buffer.set_event(self._arrival)
         self._connection = connection
         self._channel = channel
         self._transport = transport
@@ -385,6 +379,7 @@ class SshStream:
                 if marker in line
             ]
             if self._pending_lines:
+                self.first_line = self._pending_lines[0]
                 return True
         return False
 
@@ -404,13 +399,34 @@ class SshStream:
 
     def send(self, text: str | bytes) -> None:
         """Write to the command's standard input. Raises ConnectionLostError."""
-        timeout_seconds = self._connection.answer_timeout
-        self._channel.settimeout(timeout_seconds)
+        self._channel.settimeout(self._send_timeout)
         try:
-            with self._abort_on_timeout(timeout_seconds):
+            with self._abort_on_timeout(self._send_timeout):
                 self._channel.sendall(text.encode() if isinstance(text, str) else text)
         except CONNECTION_ERRORS as error:
             raise self._connection.make_connection_lost_error(error) from error
+
+    def end_input(self) -> None:
+        """Close the command's standard input. A broken connection is left to the next read."""
+        with contextlib.suppress(*CONNECTION_ERRORS), self._abort_on_timeout(0.0):
+            self._channel.shutdown_write()
+
+    def get_result(self, stdout: str) -> CommandResult | None:
+        """Return the result of a command whose stream has ended, or None if the connection has broken instead."""
+        self._channel.status_event.wait(TRAILING_OUTPUT_WAIT_SECONDS)
+        if not self._channel.exit_status_ready():
+            return None
+        if self._channel.exit_status == KILLED_EXIT_STATUS:  # as after a signal, so a keepalive has to tell them apart
+            with contextlib.suppress(*CONNECTION_ERRORS), self._abort_on_timeout(0.0):
+                self._transport.global_request("keepalive@openssh.com")
+            if not self._connection.is_open:
+                return None
+        return CommandResult(self._channel.exit_status, stdout, self._read_errors(), 0.0)
+
+    def _read_errors(self) -> str:
+        while self._channel.recv_stderr_ready():
+            self._errors = (self._errors + self._channel.recv_stderr(65536))[-MAX_ERROR_BYTES:]
+        return self._errors.decode(errors="replace")
 
     def upload(self, data: bytes, deadline: Deadline, idle_timeout: float) -> None:
         """Write data to a command that may be slow to read it.
@@ -445,19 +461,18 @@ class SshStream:
         if self._pending_lines:
             pending_lines, self._pending_lines = self._pending_lines, []
             return pending_lines
-        self._channel.settimeout(timeout)
+        # A login script's background child may keep the output open for ever.
+        is_last_wait = self._channel.exit_status_ready() and timeout >= TRAILING_OUTPUT_WAIT_SECONDS
         try:
-            with self._abort_on_timeout(timeout):
-                chunk = self._channel.recv(65536)
+            chunk = self._receive(timeout)
         except TimeoutError:
-            return []
+            if not is_last_wait:
+                return []
+            chunk = b""
         except CONNECTION_ERRORS as error:
             raise self._connection.make_connection_lost_error(error) from error
         if not chunk:
-            stderr_bytes = self._channel.recv_stderr(2000) if self._channel.recv_stderr_ready() else b""
-            raise self._connection.make_connection_lost_error(
-                stderr_bytes.decode(errors="replace").strip() or "the command ended"
-            )
+            raise self._connection.make_connection_lost_error(self._read_errors().strip() or "the command ended")
         *complete_lines, remainder = chunk.split(b"\n")
         if complete_lines:
             complete_lines[0] = b"".join([*self._partial_line_chunks, complete_lines[0]])
@@ -469,6 +484,13 @@ class SshStream:
                 f"the command wrote a line of more than {MAX_LINE_BYTES:,} bytes"
             )
         return [line.decode(errors="replace") for line in complete_lines]
+
+    def _receive(self, timeout: float) -> bytes:
+        self._arrival.wait(timeout)  # the channel's own timeout is that of a thread that sends meanwhile
+        if not self.is_readable():
+            raise TimeoutError
+        with self._abort_on_timeout(0.0):
+            return self._channel.recv(65536)
 
     def close(self) -> None:
         """Close the stream, but leave the connection open. A broken connection is ignored."""

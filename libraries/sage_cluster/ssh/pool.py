@@ -20,6 +20,7 @@ from tenacity import (
     wait_random,
 )
 
+from sage_cli.node_call.kept import KeptPrograms
 from sage_cluster.config.schema import SshConfig
 from sage_cluster.errors import ConnectionLostError, DefectError, SageError, SshError, StaleConnectionError
 from sage_cluster.ssh.connection import CommandResult, SessionRefusedError, SshConnection, SshStream
@@ -52,6 +53,7 @@ class SshPool:
     """
 
     def __init__(self, settings: Callable[[], SshConfig]) -> None:
+        self.programs = KeptPrograms()
         self._get_settings = settings
         self._connections: dict[Target, SshConnection] = {}
         self._last_attempt_by_target: dict[Target, _ConnectionAttempt] = {}
@@ -83,19 +85,16 @@ class SshPool:
 
         Raises a subclass of SshError on failure.
         """
-        return self._call_with_connection(target, lambda connection: connection.start_stream(argv, marker))
 
-    def query_persistent_command(
-        self, target: Target, argv: Sequence[str], marker: str, first_input: str = ""
-    ) -> str | None:
-        """Request the next reply from a long-lived command on a node. See `SshConnection.query_persistent_command`.
+        def start(connection: SshConnection) -> SshStream:
+            connection.needs_terminal |= self._connections.get(target, connection).needs_terminal
+            return connection.start_stream(argv, marker)
 
-        Return None if there is no open connection to the node.
-        """
-        connection = self._connections.get(target)
-        if not connection or not connection.is_open:
-            return None
-        return connection.query_persistent_command(argv, marker, first_input)
+        return self._call_with_connection(target, start)
+
+    def open_stream(self, target: Target, argv: Sequence[str], timeout: float) -> SshStream:
+        """Start a long-running command without waiting for its output. Raises a subclass of SshError."""
+        return self._call_with_connection(target, lambda connection: connection.open_stream(argv, timeout))
 
     def _call_with_connection(self, target: Target, use_connection: Callable[[SshConnection], ResultT]) -> ResultT:
         """Use the node's connection. If sshd allows no further session on it, use another one beside it."""
@@ -183,6 +182,7 @@ class SshPool:
             self._connections.clear()
         for connection in connections:
             connection.close()
+        self.programs.retire_all()
 
     def __enter__(self) -> Self:
         return self

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from sage_cli.node_call.loader import HEADER
 from sage_cluster.errors import SshError
-from sage_cluster.on_node.private_input import HEADER_PREFIX
 from sage_cluster.ssh.connection import KILLED_EXIT_STATUS, CommandResult
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.target import Target
@@ -36,7 +36,7 @@ def run_with_proof(pool: SshPool, target: Target, argv: Sequence[str], timeout: 
 
 def quote_output(result: CommandResult) -> str:
     """Return what a node printed in place of an answer."""
-    if HEADER_PREFIX in result.stderr + result.stdout:  # the output would show the request's secrets
+    if HEADER.split()[-1] in result.stderr + result.stdout:  # the output would show the request's secrets
         return "another program read the request"
     return escape_control_characters(result.stderr.strip()[-2000:] or result.stdout.strip()[:200]) or "no output"
 

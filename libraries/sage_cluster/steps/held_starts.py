@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import SageError
-from sage_cluster.nodes.prompted import InteractiveRemoteCall
+from sage_cluster.nodes.calls import NodeCall
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.protocol import StartResponse
 from sage_cluster.provisioning.environments.image import find_image
@@ -18,14 +18,13 @@ from sage_cluster.ssh.pool import map_in_parallel
 class PreparedWorkerStarts:
     """Waiting processes on the workers, which have imported Ray and will start it once the head is ready.
 
-    Each process is an SSH command with its own connection, because a node may allow only one session per connection.
-    Close this object to discard the unused commands.
+    Close this object to discard the unused ones.
     """
 
     def __init__(self, context: ClusterContext) -> None:
-        self._context = context.with_new_ssh_pool()
+        self._context = context
         self._threads: dict[str, threading.Thread] = {}
-        self._prepared_starts: dict[str, tuple[RayNode, InteractiveRemoteCall[StartResponse]]] = {}
+        self._prepared_starts: dict[str, tuple[RayNode, NodeCall[StartResponse]]] = {}
         self._is_closed = False
         self._unused_container_nodes: dict[str, RayNode] = {}
 
@@ -41,21 +40,24 @@ class PreparedWorkerStarts:
                 self._threads[node.name] = threading.Thread(target=self._prepare_start, args=(node,), daemon=True)
                 self._threads[node.name].start()
 
-    def pop_prepared_start(self, node: RayNode) -> InteractiveRemoteCall[StartResponse] | None:
+    def pop_prepared_start(self, node: RayNode) -> NodeCall[StartResponse] | None:
         """Remove and return the node's prepared start command.
 
         Returns None if the command is not ready, or if it was prepared with different settings.
         """
         self._unused_container_nodes.pop(node.name, None)
         prepared_node, prepared_call = self._prepared_starts.pop(node.name, (None, None))
-        return prepared_call if prepared_node == node else None
+        if prepared_call and prepared_node != node:
+            prepared_call.close()
+            return None
+        return prepared_call
 
     def release_unused_containers(self) -> None:
         """Remove the containers of the workers that were prepared but not started. Failures are left to a stop."""
 
         def release(node: RayNode) -> None:
             self._threads[node.name].join(node.spec["answer_timeout"])
-            self._context.nodes.disconnect(node)
+            self._discard(node.name)
             self._context.nodes.release_container(node)
 
         if not self._is_closed and (nodes := list(self._unused_container_nodes.values())):
@@ -63,7 +65,12 @@ class PreparedWorkerStarts:
 
     def close(self) -> None:
         self._is_closed = True
-        self._context.close()
+        for name in list(self._prepared_starts):
+            self._discard(name)
+
+    def _discard(self, name: str) -> None:
+        if prepared := self._prepared_starts.pop(name, None):
+            prepared[1].close()
 
     def _prepare_start(self, node: RayNode) -> None:
         with suppress(SageError):
@@ -72,4 +79,4 @@ class PreparedWorkerStarts:
             if node.runs_in_container:  # or the worker's preparation would ask while the head waits for it
                 find_image(self._context, node, may_pull=False)
         if self._is_closed:
-            self._context.close()
+            self._discard(node.name)

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConfigNotFoundError, SageError
-from sage_cluster.nodes.program import load_node_sources
+from sage_cluster.nodes.program import ON_NODE
 from sage_cluster.operation import SUPERVISE_OPERATION, SUPERVISE_SERVICE_OPERATION
 from sage_cluster.operations.operations import PREEMPT_SIGNAL
 from sage_cluster.provisioning.prepare import import_installers
@@ -27,7 +27,7 @@ def run_supervisor(process: SupervisorProcess, *, is_service: bool = False) -> N
     Set ``is_service`` when running as a systemd service. If another supervisor is running, a service waits for it
     to exit, and any other caller gets a SageError. A service also keeps running after the cluster is stopped.
     """
-    load_node_sources()
+    ON_NODE.read_all()
     import_installers()
     config_manager = ConfigManager(process.config_path)
     config_manager.load()  # a missing or broken file fails now, not after the wait

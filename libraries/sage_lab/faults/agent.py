@@ -1,43 +1,33 @@
-"""Run functions of the package ``sage_lab.faults.on_node`` on a lab node.
+"""Run functions of the package ``sage_lab.faults.on_node`` on a lab node, through `sage_cli.node_call`.
 
-Nothing has to be installed on the node. Instead, ``Lab.run`` pipes the source code of all necessary modules to the
-node's Python interpreter. The node prints the function's result as one line of JSON.
+A function that changes the node gets a process of its own, whose forks may outlive it. The checks share one program.
 """
 
 from __future__ import annotations
 
-import inspect
 import json
-import re
 from collections.abc import Callable, Mapping
-from functools import cache
-from importlib import import_module
+from contextlib import suppress
 from typing import TypeVar
 
+from sage_cli.node_call.packer import NodePackage, build_python_arguments, encode_message
+from sage_cli.node_call.program import Program
+from sage_lab.faults import on_node
 from sage_lab.faults.errors import NodeRefusedError
 from sage_lab.faults.on_node import main, network_faults, observe, ownership
 from sage_lab.lab import Lab
+from sage_lab.machine.socket_stream import SocketStream
 from sage_lab.model import Completed
 from sage_lab.providers import Machine
 
 Request = TypeVar("Request")
 Response = TypeVar("Response", bound=Mapping[str, object])
 RESULT_LINE_PREFIX = "sage-lab-answer:"
-_ON_NODE_PACKAGE = main.__name__.rpartition(".")[0]
-_ON_NODE_IMPORT_PATTERN = re.compile(rf"^from {re.escape(_ON_NODE_PACKAGE)}(\.\w+)? import (.+)$", re.MULTILINE)
-_LOADER_TEMPLATE = """
-import sys, types
-for name in {packages!r}:
-    sys.modules[name] = types.ModuleType(name)
-    sys.modules[name].__path__ = []
-for name, source in {sources!r}:
-    package, _, last = name.rpartition(".")
-    module = sys.modules[name] = types.ModuleType(name)
-    setattr(sys.modules[package], last, module)
-    exec(compile(source, name, "exec"), module.__dict__)
-module, _, work = sys.argv[1].rpartition(".")
-print({answer!r} + sys.modules[{main!r}].run(getattr(sys.modules[module], work), sys.argv[2]))
-"""
+ON_NODE = NodePackage(on_node.__name__)
+_PROMPT = "sage-lab-ready "
+_CHECK_TIMEOUT_SECONDS = 30.0
+_ACCEPTANCE_TIMEOUT_SECONDS = 2.0
+_IDLE_SECONDS = 120.0
 
 
 def call_on_node(
@@ -50,24 +40,66 @@ def call_on_node(
 
     Raises NodeRefusedError if the node reports a problem or returns no result. Errors of ``Lab.run`` propagate.
     """
-    argv = _build_command(lab.node(node), function, request)
-    result = lab.run(node, argv, stdin=build_node_program(function.__module__, extra_module))
-    return _read_response(node, function, result)
+    return _call_once(lab.node(node), f"{observe.FAULT_LABEL}={function.__name__}", function, request, extra_module)
+
+
+def check_node(node: Machine, function: Callable[[object], Response]) -> Response:
+    """Call a function that changes nothing, in the program that this process keeps on the node.
+
+    If a fault has ended or starved that program, the function runs as in `call_on_node`, which explains a failure.
+    """
+    programs = node.provider.programs
+    kept_program = programs.get(node.name)
+    program = kept_program or _start_program(node)
+    result = _ask_program(node, program, function, is_new=not kept_program)
+    if result is None:
+        programs.retire(node.name, program)
+        return _call_once(node, observe.CHECK_LABEL, function, {})
+    programs.offer(node.name, program)
+    return _read_response(node.name, function, result)
 
 
 def find_own_pids(node: Machine) -> set[int] | None:
     """Return the pids of the lab's Ray on a shared machine, or None if the whole machine is the lab's."""
     if node.own_ray_directories is None:
         return None
-    function = observe.list_cluster_processes
-    result = node.run(_build_command(node, function, {}), stdin=build_node_program(function.__module__, ""))
-    return {pid for pid, _ in _read_response(node.name, function, result)["processes"]}
+    return {pid for pid, _ in check_node(node, observe.list_cluster_processes)["processes"]}
 
 
-def _build_command(node: Machine, function: Callable[[Request], Response], request: Request) -> list[str]:
+def _call_once(
+    node: Machine, label: str, function: Callable[[Request], Response], request: Request, extra_module: str = ""
+) -> Response:
+    message = encode_message(ON_NODE.make_request([main.run, function], request, more_modules=[extra_module]))
+    return _read_response(node.name, function, node.run(_build_command(node, label), stdin=message))
+
+
+def _start_program(node: Machine) -> Program:
+    stream = SocketStream(node.start_connected(_build_command(node, observe.CHECK_LABEL)))
+    return Program(stream, ON_NODE, _PROMPT, RESULT_LINE_PREFIX, observe.CHECK_LABEL)
+
+
+def _ask_program(node: Machine, program: Program, function: Callable[..., object], *, is_new: bool) -> Completed | None:
+    if (number := program.reserve()) is None:
+        return None
+    timeout = node.provider.scale_timeout(_CHECK_TIMEOUT_SECONDS)
+    patience = timeout if is_new else node.provider.scale_timeout(_ACCEPTANCE_TIMEOUT_SECONDS)
+    try:
+        with suppress(OSError):
+            if program.await_prompt(patience):
+                program.request(number, [main.run, function], {}, timeout, _IDLE_SECONDS)
+                program.give_input(number, "", is_last=True)
+                if program.await_acceptance(number, patience):
+                    output = program.await_end(number, timeout)
+                    return Completed((), 0, "\n".join(output.lines), output.errors) if output.status == 0 else None
+        return None
+    finally:
+        program.forget(number)
+
+
+def _build_command(node: Machine, label: str) -> list[str]:
     directories = node.own_ray_directories
     prefix = [] if directories is None else ["env", f"{ownership.DIRECTORIES_VARIABLE}={json.dumps(directories)}"]
-    return [*prefix, node.python, "-I", "-S", "-", f"{function.__module__}.{function.__name__}", json.dumps(request)]
+    return [*prefix, node.python, *build_python_arguments(label, _PROMPT, RESULT_LINE_PREFIX)]
 
 
 def _read_response(node: str, function: Callable[[Request], Response], result: Completed) -> Response:
@@ -85,40 +117,13 @@ def _read_response(node: str, function: Callable[[Request], Response], result: C
     )
 
 
-@cache
-def build_node_program(*modules: str) -> str:
-    """Return the source code of a self-contained program to run on a node.
-
-    The program includes the named modules, and every module that they import from the ``on_node`` package.
-    """
-    sources: dict[str, str] = {}
-    for module in filter(None, (main.__name__, *modules)):
-        _collect_module_sources(module, sources)
-    package_name_parts = _ON_NODE_PACKAGE.split(".")
-    parent_packages = [".".join(package_name_parts[:depth]) for depth in range(1, len(package_name_parts) + 1)]
-    return _LOADER_TEMPLATE.format(
-        packages=parent_packages, sources=list(sources.items()), answer=RESULT_LINE_PREFIX, main=main.__name__
-    )
-
-
-def _collect_module_sources(module: str, sources: dict[str, str]) -> None:
-    """Add the source code of a module to ``sources``. The ``on_node`` modules that it imports are added first."""
-    if module in sources:
-        return
-    source = inspect.getsource(import_module(module))
-    for submodule, imported_names in _ON_NODE_IMPORT_PATTERN.findall(source):
-        for dependency in [submodule] if submodule else [f".{name.strip()}" for name in imported_names.split(",")]:
-            _collect_module_sources(_ON_NODE_PACKAGE + dependency, sources)
-    sources[module] = source
-
-
 def cluster_processes(lab: Lab, node: str) -> list[tuple[int, str]]:
     """List a node's processes that run under the cluster's user account, as (pid, name) pairs.
 
     Processes of the SSH server are left out, and on a shared machine all but the lab's Ray.
     Raises the same errors as `call_on_node`.
     """
-    return [(pid, name) for pid, name in call_on_node(lab, node, observe.list_cluster_processes, {})["processes"]]
+    return [(pid, name) for pid, name in check_node(lab.node(node), observe.list_cluster_processes)["processes"]]
 
 
 def _make_kernel_support_checker(feature: str) -> Callable[[Lab], str]:

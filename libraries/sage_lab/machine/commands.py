@@ -11,8 +11,10 @@ import logging
 import os
 import shlex
 import shutil
+import socket
 import subprocess
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -172,6 +174,23 @@ def _run_once(
         output_texts = [_read_text(stdout_file)] if output_path else [_read_text(stdout_file), _read_text(stderr_file)]
     log.debug("%s ended with %d after %.2f s", shlex.join(argv), returncode, time.monotonic() - started_at)
     return Completed(tuple(argv), returncode, output_texts[0], output_texts[-1])
+
+
+def start_connected(argv: Sequence[str], environment: Mapping[str, str] | None = None) -> socket.socket:
+    """Start a command, and return a socket for its input and output. The command must end with its input."""
+    own_end, other_end = socket.socketpair()
+    with other_end:
+        process = subprocess.Popen(
+            [find_program(argv[0]), *argv[1:]],
+            stdin=other_end.fileno(),
+            stdout=other_end.fileno(),
+            stderr=subprocess.DEVNULL,
+            env={"PATH": SYSTEM_PATH, "LC_ALL": "C.UTF-8", **(environment or {})},
+            cwd="/",
+            start_new_session=True,
+        )
+    threading.Thread(target=process.wait, name="reaper", daemon=True).start()
+    return own_end
 
 
 def _read_text(file: IO[bytes]) -> str:

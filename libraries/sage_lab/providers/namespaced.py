@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import sys
 from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
@@ -55,6 +56,9 @@ class ContainerRuntime(Protocol):
         self, node: str, user: NodeUser, argv: Sequence[str], *, timeout: float, stdin: str | None
     ) -> Completed:
         """Run a command in a node's container. On timeout, kills the command and raises CommandTimeoutError."""
+
+    def start_connected(self, node: str, user: NodeUser, argv: Sequence[str]) -> socket.socket:
+        """Start a command in a node's container, and return a socket for its input and output."""
 
     def pause(self, node: str) -> None:
         """Suspend every process of the container."""
@@ -162,6 +166,10 @@ class BaseContainerMachine(Machine):
             if argv[0] == self.python:
                 self._require_python_environment(pid)
         return Completed(tuple(argv), result.returncode, result.stdout, result.stderr)
+
+    @runs_in_host_namespaces
+    def start_connected(self, argv: Sequence[str]) -> socket.socket:
+        return self.provider.runtime.start_connected(self.name, USERS_BY_NAME["root"], argv)
 
     def _require_python_environment(self, pid: int) -> None:
         """Raise LabError if the node's mount of the environment is empty. A new one at that path does not fill it."""

@@ -28,6 +28,7 @@ from sage_lab.providers.ssh_tunnel import wrap_channel_in_socket
 ChannelT = TypeVar("ChannelT")
 
 _LOCAL_TIMEOUT_MARGIN_SECONDS = 5.0
+_MAX_CONNECTED_SECONDS = 3600.0
 _SIGKILL_EXIT_STATUS = 137
 _MAX_OUTPUT_BYTES = 256 << 20
 _EXIT_STATUS_WRAPPER_SCRIPT = 'exec 3>&2 2>/dev/null; "$@" 2>&3 3>&-; exit $?'
@@ -76,16 +77,32 @@ class MachineSshClient:
         NodeStateError if the machine does not answer, MachineError if it refuses the login, and UnsupportedError if
         root is not available.
         """
+        user = self._choose_user(root=root)
+        command_line = shlex.join(self._wrap_with_timeout_and_sudo(argv, root=root, user=user, timeout=timeout))
+        with self._session_semaphore:
+            return self._execute(user, command_line, argv, timeout, stdin)
+
+    def start_connected(self, argv: Sequence[str]) -> socket.socket:
+        """Start a command as root, and return a socket for its input and output. Raises as `run` does."""
+        user, timeout = self._choose_user(root=True), self.login_settings.timeout
+        command = self._wrap_with_timeout_and_sudo(argv, root=True, user=user, timeout=_MAX_CONNECTED_SECONDS)
+        channel = self._open_channel(user, lambda transport: transport.open_session(timeout=timeout))
+        with ThreadPoolExecutor(max_workers=1) as pool:
+            try:
+                pool.submit(channel.exec_command, shlex.join(command)).result(timeout)
+            except (OSError, EOFError, paramiko.SSHException) as error:
+                channel.close()  # unblocks the pool's thread
+                raise self._make_unreachable_error(error) from error
+        return wrap_channel_in_socket(channel)
+
+    def _choose_user(self, *, root: bool) -> str:
         if root and self.login_settings.become == "none":
             raise UnsupportedError(
                 "cannot run a command as root: the inventory says 'become: none'",
                 where=self.login_settings.node,
                 fix="allow the user sudo without a password there, and write 'become: sudo'",
             )
-        user = "root" if root and self.login_settings.become == "login" else self.login_settings.user
-        command_line = shlex.join(self._wrap_with_timeout_and_sudo(argv, root=root, user=user, timeout=timeout))
-        with self._session_semaphore:
-            return self._execute(user, command_line, argv, timeout, stdin)
+        return "root" if root and self.login_settings.become == "login" else self.login_settings.user
 
     def stream_lines(self, argv: Sequence[str]) -> Iterator[str]:
         """Run a command as the login's user, and yield its lines until it ends. Raises NodeStateError, MachineError."""

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from sage_cli.node_call.packer import encode_message
 from sage_cluster.config.schema import SshConfig
 from sage_cluster.errors import ConnectionLostError, SshError
-from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.ssh.connection import CommandResult, Target
 from sage_cluster.ssh.pool import SshPool, map_in_parallel
 from sage_cluster.ssh.proof import quote_output, run_with_proof
@@ -138,7 +138,7 @@ def test_forbidden_forwarding_is_named(tmp_path):
 @pytest.mark.parametrize("shell", ["sh", "bash", "zsh", "fish", "tcsh"])
 @pytest.mark.parametrize("value", ["plain", "it's `x", "$(touch ran)"])
 def test_a_shell_that_takes_over_neither_runs_nor_shows_the_request(tmp_path, shell, value):
-    request = encode_request({"env": {"KEY": "marked-env", "OTHER": value}}) + "marked-token\n"
+    request = encode_message({"env": {"KEY": "marked-env", "OTHER": value}}) + "marked-token\n"
     forced = f"ForceCommand cd {tmp_path} && exec {shell}"
     with reachable_sshd(tmp_path, forced) as (target, settings), SshPool(lambda: settings) as pool:
         result = pool.run(target, ["true"], stdin=request)

@@ -5,7 +5,6 @@ import weakref
 
 import pytest
 
-from sage_cluster.ssh import kept_commands
 from sage_cluster.ssh.handshake import open_connection
 from tests.support.sshd import ANSWERS, MARKER, reachable_sshd
 from tests.support.waiting import wait_for
@@ -19,8 +18,7 @@ def stopped_afterwards():
 
 
 @pytest.fixture
-def connect(tmp_path, monkeypatch):
-    monkeypatch.setattr(kept_commands, "REPLY_TIMEOUT_SECONDS", 30.0)  # this machine may be busy
+def connect(tmp_path):
     with reachable_sshd(tmp_path) as (target, settings):
         gc.disable()
         yield lambda: open_connection(target, settings)
@@ -31,8 +29,8 @@ def run_a_command(connection):
     assert connection.run(["echo", "hello"], timeout=30).stdout == "hello\n"
 
 
-def keep_a_command(connection):
-    assert [bool(connection.query_persistent_command(ANSWERS, MARKER)) for _ in range(2)] == [False, True]
+def close_a_stream(connection):
+    connection.open_stream(ANSWERS, 30).close()
 
 
 def listen_to_a_stream(connection):
@@ -40,7 +38,7 @@ def listen_to_a_stream(connection):
 
 
 @pytest.mark.parametrize("end", ["close", "abort"])
-@pytest.mark.parametrize("use", [run_a_command, keep_a_command, listen_to_a_stream])
+@pytest.mark.parametrize("use", [run_a_command, close_a_stream, listen_to_a_stream])
 def test_an_ended_connection_is_freed_at_once(connect, use, end):
     connection = connect()
     use(connection)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from sage_cluster import ClusterManager, NodeState
-from sage_cluster.nodes.program import bundle_module_as_program
+from sage_cluster.nodes.program import build_command_line, encode_request
 from sage_cluster.nodes.spec import get_head_node
-from sage_cluster.on_node.private_input import encode_request
+from sage_cluster.on_node.session.stop import stop
 from sage_cluster.ssh.pool import SshPool
 from sage_lab import Lab
 from tests.support.waiting import wait_for
@@ -77,11 +77,9 @@ def test_a_stop_that_comes_to_its_turn_when_its_controller_is_gone_stops_nothing
     session = cluster_manager.head.status().session
     config = cluster_manager.config.load()
     node = get_head_node(config)
-    text = bundle_module_as_program("sage_cluster.on_node.session.stop")
-    late = [node.spec["pythons"][0], "-I", "-S", "/tmp/late.py", "stop", "", ""]
-    request = encode_request({**node.spec, "grace": 5})
+    late = build_command_line(node.spec["pythons"], stop, node.spec, "")
+    request = encode_request(stop, {**node.spec, "grace": 5})
     with SshPool(lambda: config.ssh) as pool:
-        pool.run(node.target, ["sh", "-c", "cat > /tmp/late.py"], timeout=10, stdin=text)
         pool.run(node.target, ["sh", "-c", "cat > /tmp/late.request"], timeout=10, stdin=request)
         pool.get_connection(node.target).start_stream(["sh", "-c", AFTER_ITS_SSHD, "late", *late], "begun")
     wait_for(lambda: lab.run("head", ["cat", "/tmp/late"]).stdout, "ended\n", 20)

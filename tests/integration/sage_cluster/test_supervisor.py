@@ -12,7 +12,6 @@ import pytest
 
 from sage_cluster import ClusterManager, ConfigManager, SageError
 from sage_cluster.nodes.agent import WATCH_IDLE_TIMEOUT_SECONDS
-from sage_cluster.nodes.program import PROMPT
 from sage_lab import Lab
 from tests.support.supervisor import events, kinds, signal, states, wait_until_all_run
 from tests.support.waiting import wait_for
@@ -131,7 +130,7 @@ def test_a_cut_leaves_no_watch_on_the_node(lab: Lab, supervised: ClusterManager)
 def watches(lab: Lab, node: str) -> int:
     """How many watches run there."""
     shown = lab.run(node, ["ps", "-ww", "-eo", "args"]).stdout.splitlines()
-    return sum(f" watch {PROMPT}" in line and " -I -S -c " in line and not line.startswith("bash") for line in shown)
+    return sum(" -I -S -X sage=watch -c " in line and not line.startswith("bash") for line in shown)
 
 
 def test_a_worker_whose_power_returns_is_started(lab: Lab, supervised: ClusterManager) -> None:

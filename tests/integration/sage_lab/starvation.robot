@@ -23,7 +23,7 @@ Status Of A Starved Head
     And Run On Node    head    for n in $(seq 60); do setsid sh -c 'while :; do :; done' load >/dev/null 2>&1 & done
     ...    user=sage    timeout=2 minutes
     # The probe that an earlier status has left would answer at little cost.
-    And Run On Node    head    kill $(ps -C sage-probe -o pid=) || true    user=sage    timeout=2 minutes
+    And Run On Node    head    kill $(ps -C sage-program -o pid=) || true    user=sage    timeout=2 minutes
     Then Node Should Be    head    running
     [Teardown]    End The Load
 

@@ -14,6 +14,7 @@ from unittest.mock import MagicMock
 import pytest
 from robot.api import SkipExecution
 
+from sage_cli.node_call.kept import KeptPrograms
 from sage_cluster import ConfigManager
 from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.on_node.starting.start import build_ray_start_argv
@@ -24,6 +25,7 @@ from sage_harness.not_checked import Omissions
 from sage_lab import Topology, files
 from sage_lab.faults.agent import RESULT_LINE_PREFIX
 from sage_lab.faults.errors import NodeRefusedError
+from sage_lab.machine import commands
 from sage_lab.model import Completed, list_topology_nodes
 from sage_results.recording.verdict import InfraError
 from SageLibrary.keywords.faults import KILL_USER_PROCESSES_SCRIPT
@@ -38,7 +40,10 @@ class OneAnswer:
         self.ray_version = "2.61.0"
         self.get_results_directory = lambda: results
         self.run = lambda *_, **__: ended
-        self.node = lambda name: SimpleNamespace(role=name, python="python3", run=self.run, own_ray_directories=None)
+        provider = SimpleNamespace(programs=KeptPrograms(), scale_timeout=float)
+        machine = {"python": "python3", "run": self.run, "own_ray_directories": None, "provider": provider}
+        machine["start_connected"] = lambda _: commands.start_connected(["true"])
+        self.node = lambda name: SimpleNamespace(name=name, role=name, **machine)
         self.cluster = SimpleNamespace(config={"head.temp_dir": "/tmp/of the head"})
         self.ray_directory = partial(Context.ray_directory, cast("Context", self))
 

@@ -473,7 +473,7 @@ def test_no_connection_outlives_the_last_repair(
     monkeypatch.setattr(SshPool, "close", close)
     Membership(cluster.config.path).mark_wanted(["head", "a"])
     repair(cluster, {"head": RepairAction.START})
-    assert len(set(closed)) == 2  # the repair's own, and that of the workers' held starts
+    assert len(set(closed)) == 1  # the workers' held starts share it
 
 
 def test_a_repair_that_an_operator_forestalls_or_interrupts_is_deferred(cluster: ClusterManager, nodes: Nodes) -> None:

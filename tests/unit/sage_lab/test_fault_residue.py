@@ -84,7 +84,7 @@ def test_a_node_that_is_gone_is_reported() -> None:
         ({"state": "stopped"}, Origin.TEST),
         ({"tables": ["mine", "sage_fault_x"]}, Origin.LAB),
         ({"leftovers": ["/run/sage-lab-faults/x.json"]}, Origin.LAB),
-        ({"foreign": {"1.5": "tini", "1.9": 'python3 -I -S - inject {"effect": "cpu-hog"}'}}, Origin.LAB),
+        ({"foreign": {"1.5": "tini", "1.9": "sage-lab-fault=inject"}}, Origin.LAB),
         ({"clock": (10.1, 10.3)}, Origin.LAB),
         ({"sshd": False}, Origin.LAB),
         ({"tables": ["mine", "docker"]}, Origin.UNKNOWN),

@@ -70,10 +70,14 @@ def test_the_leak_check_sees_what_faults_leave_and_not_what_neighbours_do(start,
     state = {
         "tables": ["inet sage_fault_1", "inet theirs"],
         "stopped": [f"{raylet} raylet", "1 vim"],
-        "foreign": {"1.1": "python -I -S - hog", "2.2": "backup --all"},
+        "foreign": {"1.1": "sage-lab-fault=inject", "2.2": "backup --all"},
     }
     seen = observe._omit_neighbours(state)
-    assert [seen[key] for key in state] == [["inet sage_fault_1"], [f"{raylet} raylet"], {"1.1": "python -I -S - hog"}]
+    assert [seen[key] for key in state] == [
+        ["inet sage_fault_1"],
+        [f"{raylet} raylet"],
+        {"1.1": "sage-lab-fault=inject"},
+    ]
 
 
 @pytest.mark.parametrize("kind", ["temp dir emptied", "stale session directory", "unwritable temp dir"])

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.cluster_record import cluster_files, intent, member_mark, stop_mark
 from sage_cluster.on_node.deploy.environ import get_deploy_dir
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.system.file_lock import lock_exclusively
 
@@ -35,6 +36,7 @@ class RecordError(CannotError):
     """The controller sent a malformed update to the cluster's shared state."""
 
 
+@runs_in("host")
 def exchange(spec: StateSyncSpec) -> SharedStateRecord:
     """Merge the controller's copy of the cluster's shared state into this node's copy, and return the result.
 

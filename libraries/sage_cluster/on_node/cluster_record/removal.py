@@ -13,12 +13,14 @@ from sage_cluster.on_node.deploy.environ import DEPLOY_DIR_NAME
 from sage_cluster.on_node.deploy.install import CONFIG_FILE_NAME
 from sage_cluster.on_node.deploy.store import NODE_NAME_FILE
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.system.file_lock import lock_exclusively
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import ChangeResponse, RemovalSpec
 
 
+@runs_in("host")
 def forget_settings(spec: RemovalSpec) -> ChangeResponse:
     """Delete this node's copy of the cluster's definition, and replace the configuration in its releases.
 

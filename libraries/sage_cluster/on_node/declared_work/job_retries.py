@@ -21,6 +21,7 @@ from sage_cluster.on_node.declared_work.job_runs import (
     write_job_failures,
 )
 from sage_cluster.on_node.declared_work.work import WORK_CONFIG_FILE_NAME, lock_work_config_file
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.ray_api.rest_api import (
     MAX_RAY_MESSAGE_CHARACTERS,
     RayRestClient,
@@ -40,6 +41,7 @@ LOG_TAIL_BYTES = 200_000
 EXCEPTION_LINE_PATTERN = re.compile(r"^[\w.]+(?:Error|Exception): .+", re.MULTILINE)
 
 
+@runs_in("image")
 def record_and_retry_failed_jobs(spec: JobRetrySpec) -> FailedJobs:
     """Record new job failures, and resubmit the runs listed in ``spec["retry"]``.
 

@@ -11,6 +11,7 @@ from sage_cluster.on_node.declared_work.serve_status import summarise_applicatio
 from sage_cluster.on_node.declared_work.work import WORK_CONFIG_FILE_NAME, lock_work_config_file
 from sage_cluster.on_node.declared_work.work_packages import publish_packages
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.ray_api.ray_view import query_ray_nodes, run_in_ray_python
 from sage_cluster.on_node.ray_api.rest_api import SERVE_API_PATH, RayRestClient, WorkError
 from sage_cluster.on_node.session.sessions import find_session_processes
@@ -37,6 +38,7 @@ print("\\n" + json.dumps(ray.get(controller.get_serve_instance_details.remote())
 """
 
 
+@runs_in("image")
 def list_applications(spec: ServeQuerySpec) -> ServeApplicationList:
     """Return Serve's applications, or a ``problem`` if Serve does not answer. Raises WorkError if the head is down.
 
@@ -64,6 +66,7 @@ def list_applications(spec: ServeQuerySpec) -> ServeApplicationList:
     }
 
 
+@runs_in("image")
 def pin_applications(spec: PinApplicationsSpec) -> PinnedApplications:
     """Apply the declared applications again with the release at ``spec["pin"]``, without waiting. Raises WorkError.
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.ray_api.ray_view import run_in_ray_python
 from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.starting.versions import parse_major_minor, versions_from_environ
@@ -29,6 +30,7 @@ ray.get(ray.get_actor("SERVE_CONTROLLER_ACTOR", namespace="serve").__ray_call__.
 """
 
 
+@runs_in("image")
 def announce_drain(spec: DrainSpec) -> DrainResponse:
     """Make Serve end its replicas on a draining node after their requests. Raises RayDoesNotAnswerError."""
     raylets = (process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet")

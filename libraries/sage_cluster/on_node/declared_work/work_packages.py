@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.cluster_record import cluster_files
 from sage_cluster.on_node.declared_work.work_paths import PACKAGE_URI_PREFIX, find_path_references
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.ray_api import grpc_call
 from sage_cluster.on_node.ray_api.rest_api import PACKAGES_API_PATH, RayRestClient, WorkError
 from sage_cluster.on_node.session.authentication import read_stored_token
@@ -27,6 +28,7 @@ CHUNK_ENV_KEY = "data"
 GCS_DELETE_METHOD = "/ray.rpc.InternalKVGcsService/InternalKVDel"
 
 
+@runs_in("image")
 def store_package_chunk(spec: PackageUploadSpec) -> PackageUploadResponse:
     """Save one chunk of an uploaded archive, and report whether the whole archive has arrived.
 

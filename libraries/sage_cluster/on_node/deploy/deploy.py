@@ -24,6 +24,7 @@ from sage_cluster.on_node.deploy.store import (
     ReleaseStore,
     sync_file_system,
 )
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.system.environment import RayEnvironment, environment_of
 
 if TYPE_CHECKING:
@@ -40,6 +41,7 @@ LOCK_TIMEOUT_SECONDS = 30.0
 RAW_DEFLATE_WBITS = -15
 
 
+@runs_in("image")
 @inject_channel
 def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     """Receive a project from the controller, install it as a new release, and make that release current.
@@ -71,6 +73,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
         )
 
 
+@runs_in("image")
 @inject_channel
 def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     """Switch to ``spec["release"]``, or else to the previous release, after checking that it can still be imported.

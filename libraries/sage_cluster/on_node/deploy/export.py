@@ -13,6 +13,7 @@ from sage_cluster.on_node.deploy.deploy import get_import_check_environment
 from sage_cluster.on_node.deploy.facts import query_python_info
 from sage_cluster.on_node.deploy.install import validate_release_path
 from sage_cluster.on_node.deploy.store import DEPENDENCIES_NAME, ReleaseStore
+from sage_cluster.on_node.place import runs_in
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import ChangeResponse, NodeSpec
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 EXPORT_CHUNK_BYTES = 1 << 18
 
 
+@runs_in("image")
 @inject_channel
 def export(spec: NodeSpec, channel: Channel) -> ChangeResponse:
     """Send the wanted files of ``spec["release"]``, joined. If none is wanted, send the platform and the manifests.

@@ -13,6 +13,7 @@ from sage_cluster.on_node.deploy.environ import (
     PREVIOUS_RELEASE_FILE_NAME,
     get_deploy_dir,
 )
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.system.processes import get_environ_value
 
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec, ReleaseInventory
 
 
+@runs_in("host")
 def inventory(spec: NodeSpec) -> ReleaseInventory:
     return read_inventory(spec, find_raylet_environ(spec))
 

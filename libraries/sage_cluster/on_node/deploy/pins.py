@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import PINS_DIR_NAME, get_deploy_dir
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import PinLinkResponse, PinLinkSpec
@@ -58,6 +59,7 @@ def get_builder_directory(pin_path: str) -> str:
     return os.path.normpath(f"{pin_path}/../../../{BUILDER_DIR_NAME}")
 
 
+@runs_in("image")
 def link_pinned_release(spec: PinLinkSpec) -> PinLinkResponse:
     """Link a pin's name to the directory ``spec["release"]``, and return its site directory. Raises CannotError."""
     directory = f"{os.path.realpath(get_deploy_dir(spec['sage_home']))}/{PINS_DIR_NAME}"

@@ -9,11 +9,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.store import DEPENDENCIES_NAME, ReleaseStore
+from sage_cluster.on_node.place import runs_in
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import ChangeResponse, NodeSpec
 
 
+@runs_in("image")
 def delete_retired_code(spec: NodeSpec) -> ChangeResponse:
     """Delete each retired directory whose jobs' files can be saved. The others wait for the next call."""
     root, has_changed = Path(spec["sage_home"]).expanduser() / "environments", False

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.log_files.log_limits import JOB_OUTPUT_PREFIX
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.session.session_files import list_finished_log_dirs, list_session_log_dirs
 from sage_cluster.on_node.session.sessions import find_session_processes
 
@@ -27,6 +28,7 @@ class LogNotFoundError(CannotError):
     """There is no such log; the message lists the available ones."""
 
 
+@runs_in("container or host")
 def read_log(spec: LogSpec) -> LogTailResponse:
     """Return the last lines of a log file from this node's newest or previous run. Raises LogNotFoundError."""
     temp_dir, log_name = spec["temp_dir"], spec["log"]
@@ -61,6 +63,7 @@ def read_log(spec: LogSpec) -> LogTailResponse:
     }
 
 
+@runs_in("container or host")
 def read_job_output(spec: JobOutputSpec) -> JobOutputResponse:
     """Return the end of a job's output from the newest run of Ray that has it. Ray need not know the job."""
     # The submission id of a declared job is its name, two checksums and the number of its run.

@@ -96,7 +96,6 @@ from sage_cluster.on_node.protocol.watching import PartCommand as PartCommand
 from sage_cluster.on_node.protocol.watching import ProbeResponse as ProbeResponse
 from sage_cluster.on_node.protocol.watching import ProbeSpec as ProbeSpec
 from sage_cluster.on_node.protocol.watching import ProcessExitMessage as ProcessExitMessage
-from sage_cluster.on_node.protocol.watching import RepeatedProbeSpec as RepeatedProbeSpec
 from sage_cluster.on_node.protocol.watching import RunningRaylet as RunningRaylet
 from sage_cluster.on_node.protocol.watching import RunRecord as RunRecord
 from sage_cluster.on_node.protocol.watching import ServiceResponse as ServiceResponse

@@ -37,16 +37,6 @@ class ProbeSpec(NodeSpec):
     versions: bool
 
 
-class RepeatedProbeSpec(ProbeSpec):
-    """A request to report a node's status repeatedly.
-
-    Each response line starts with ``message_frame``. The node stops reporting after ``silence`` seconds without input.
-    """
-
-    message_frame: str
-    silence: float
-
-
 class WatchSpec(NodeSpec):
     """A request to monitor a node's Ray processes and send heartbeats.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.ray_api.gcs_nodes import list_nodes
 from sage_cluster.on_node.ray_api.grpc_call import ProtobufMessage, call_unary_method, encode_field
 from sage_cluster.on_node.session.authentication import read_stored_token
@@ -31,6 +32,7 @@ RAY_NAMESPACE_PATTERN = re.compile(
 """Matches the namespaces of the actors that Ray's libraries create again by themselves."""
 
 
+@runs_in("container or host")
 def list_hosted_work(spec: SpecWithTimeout) -> HostedWorkList:
     """Return the work on all live nodes, or a ``problem`` if the GCS runs but does not tell."""
     gcs = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "gcs"), None)

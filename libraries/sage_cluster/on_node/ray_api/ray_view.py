@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.ray_api.gcs_nodes import (
     DRAIN_MESSAGE,
     choose_death_reason,
@@ -89,6 +90,7 @@ class RayDoesNotAnswerError(CannotError):
     """Neither the dashboard's state API nor the GCS answered; the message carries both reasons."""
 
 
+@runs_in("image")
 def ray_view(spec: RayNodeListSpec) -> RayNodeListResponse:
     """Return Ray's list of nodes, and an error message for each raylet that the head cannot connect to."""
     nodes = query_ray_nodes(spec, spec["address"], awaited_node_ids=spec["await_alive"], timeout=spec["timeout"])
@@ -126,6 +128,7 @@ def query_ray_nodes(
     return result
 
 
+@runs_in("image")
 def dashboard(spec: HeadSpec) -> DashboardStatus:
     """Query Ray's dashboard over HTTP, and return its URL, Ray version and session name.
 
@@ -158,6 +161,7 @@ def get_dashboard_host(spec: NodeSpec, address: str) -> str:
     return address if (":" in address) == (":" in host) else LOOPBACK_BY_WILDCARD_ADDRESS[host]
 
 
+@runs_in("image")
 def drain(spec: DrainSpec) -> DrainResponse:
     """Tell Ray to give the node ``node_id`` no more work, as `ray drain-node` does. Raises RayDoesNotAnswerError.
 
@@ -193,6 +197,7 @@ def report_dead_raylets(spec: StartSpec, node_ids: Sequence[str]) -> list[str]:
     return ["the end of the former raylet was reported to Ray"]
 
 
+@runs_in("image")
 def await_raylet_end(spec: SpecWithTimeout) -> RayletExitResponse:
     """Wait up to ``timeout`` seconds for the raylet to exit. A drained raylet exits once its work is done."""
     deadline = time.monotonic() + spec["timeout"]

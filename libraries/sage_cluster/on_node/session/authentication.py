@@ -10,6 +10,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.session import state_files
 from sage_cluster.on_node.session.sessions import find_session_processes
 
@@ -175,6 +176,7 @@ def get_driver_auth_hint(temp_dir: str, ray_version: str) -> str:
     return f"ray.init() on the head needs {env_assignments}; 'sage-cluster ssh' sets that"
 
 
+@runs_in("image")
 def client_environ(spec: NodeSpec) -> EnvironResponse:
     """Return the environment variables that a Ray client on the head needs for token authentication.
 

@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.session import state_files
 from sage_cluster.on_node.session.authentication import get_auth_environ
 from sage_cluster.on_node.session.sessions import find_session_processes
@@ -28,6 +29,7 @@ They either belong to the login that started Ray, or would make `stop` mistake t
 """
 
 
+@runs_in("image")
 def store_login_settings(spec: LoginSpec) -> EnvironResponse:
     """Keep ``spec`` in a private file for the `export_environ` of the login that follows. Raises CannotError."""
     try:
@@ -47,6 +49,7 @@ def _take_login_settings(spec: LoginSpec) -> NodeSpec:
     return settings
 
 
+@runs_in("image")
 def export_environ(spec: LoginSpec) -> EnvironResponse:
     """Write Ray's environment variables to file descriptor 3 as shell `export` commands.
 

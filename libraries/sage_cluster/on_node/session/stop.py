@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.cluster_record import cluster_files, stop_mark
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.session.authentication import read_stored_token, remove_token
 from sage_cluster.on_node.session.job_output import has_places_of_jobs
 from sage_cluster.on_node.session.node_lock import with_node_lock
@@ -51,6 +52,7 @@ class OtherClusterError(CannotError):
     """
 
 
+@runs_in("container or host")
 @with_node_lock
 def stop(spec: StopSpec) -> StopResponse:
     """Stop this user's Ray processes on this node, and delete Ray's session directories, GCS tables and auth token.
@@ -115,6 +117,7 @@ def stop(spec: StopSpec) -> StopResponse:
     }
 
 
+@runs_in("container or host")
 def plan_stop(spec: NodeSpec) -> StopPlan:
     """List the processes that `stop` would end; nothing is changed. Raises ForeignRayError, OtherClusterError."""
     processes, foreign_processes = find_own_and_foreign_processes(spec["temp_dir"])
@@ -126,6 +129,7 @@ def plan_stop(spec: NodeSpec) -> StopPlan:
     return plan
 
 
+@runs_in("image")
 def kill_raylet(spec: NodeSpec) -> KillResponse:
     """Kill the raylet with SIGKILL to simulate a crash.
 

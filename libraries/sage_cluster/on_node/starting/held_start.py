@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.main import handle_request
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.session.authentication import AUTH_DISABLED_ENVIRON, build_token_environ
 from sage_cluster.on_node.session.node_lock import with_node_lock_unless_outdated
 from sage_cluster.on_node.session.sessions import find_session_processes
@@ -27,6 +28,7 @@ class StartRequestNotReceivedError(CannotError):
     """The controller never told this worker to start, because the head did not come up. Nothing was changed."""
 
 
+@runs_in("new container")
 def held_start(spec: StartSpec) -> StartResponse:
     """Import Ray in advance, wait for the final start request on standard input, and then start this worker.
 

@@ -20,6 +20,7 @@ from sage_cluster.on_node.cluster_record import member_mark
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.main import write_prefixed_line
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.ray_api.ray_view import query_dashboard, query_ray_nodes, report_dead_raylets
 from sage_cluster.on_node.session.authentication import (
     DRY_RUN_PLACEHOLDER,
@@ -155,6 +156,7 @@ class RayStartFailedError(StartError):
         self.advice = get_start_failure_advice(message, oom_kills)
 
 
+@runs_in("new container")
 @with_node_lock_unless_outdated
 def start_head(spec: StartSpec) -> HeadStartResponse:
     """Start the head, and wait until Ray reports it ALIVE and its dashboard answers.
@@ -198,6 +200,7 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
     }
 
 
+@runs_in("new container")
 @with_node_lock_unless_outdated
 def start(spec: StartSpec) -> StartResponse:
     """Start Ray on this node as a head or a worker, unless it is already running.
@@ -299,6 +302,7 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
     )
 
 
+@runs_in("image")
 def plan_start(spec: StartSpec) -> StartPlan:
     """Return what `start` would do on this node, without changing anything.
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.system.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.system.login_shell import EnvironmentNotFoundError
 from sage_cluster.on_node.system.processes import get_environ_value
@@ -75,6 +76,7 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> RayAndPython
     return versions
 
 
+@runs_in("image")
 def check_image(spec: NodeSpec) -> ImageCheckResponse:
     """Return the versions in the image in which this runs. Raises EnvironmentNotFoundError if it has no Ray."""
     try:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.cluster_record.cluster_files import write_private_file_atomically
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.system.file_lock import lock_exclusively
 
 if TYPE_CHECKING:
@@ -21,6 +22,7 @@ class AuthorizedKeysError(CannotError):
     """The authorized_keys file on this node cannot be changed."""
 
 
+@runs_in("host")
 def authorize(spec: AuthorizedKeysSpec) -> ChangeResponse:
     """Add and remove public keys in this user's authorized_keys file.
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.cluster_record import cluster_files
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.system import systemd
 from sage_cluster.on_node.system.environment import run
 
@@ -26,6 +27,7 @@ class SupervisorHomeError(CannotError):
     """The supervisor's files cannot be created on the head; the message says why."""
 
 
+@runs_in("host")
 def prepare_home(spec: ServiceSpec) -> ServiceResponse:
     """Create the supervisor's directory and SSH key pair on the head, unless they already exist.
 
@@ -57,6 +59,7 @@ def prepare_home(spec: ServiceSpec) -> ServiceResponse:
         raise SupervisorHomeError(f"no SSH key was made in {directory}: {error}; install openssh-client") from error
 
 
+@runs_in("host")
 def configure_home(spec: ServiceSpec) -> ChangeResponse:
     """Write the supervisor's token, known_hosts and configuration files. Raises SupervisorHomeError.
 
@@ -78,6 +81,7 @@ def configure_home(spec: ServiceSpec) -> ChangeResponse:
     return {"changed": True}
 
 
+@runs_in("host")
 def start_service(spec: ServiceSpec) -> ServiceResponse:
     """Install and start the supervisor's systemd service.
 
@@ -94,6 +98,7 @@ def start_service(spec: ServiceSpec) -> ServiceResponse:
     return {"directory": directory, "key": "", "done": systemd.install_unit(spec["unit"], argv)}
 
 
+@runs_in("host")
 def remove_service(spec: ServiceSpec) -> ChangeResponse:
     """Remove the supervisor's systemd service and its directory, including its private SSH key.
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import build_release_environ
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.starting.ray_arguments import get_resource_amount
 from sage_cluster.on_node.system.environment import RayEnvironment, environment_of
@@ -29,6 +30,7 @@ OUTPUT_TAIL_BYTES = 65536
 MAX_REPORTED_OUTPUT_CHARS = 1000
 
 
+@runs_in("image")
 def check_health(spec: NodeSpec) -> HealthCheckResult:
     try:
         failure = run_health_check(spec, environment_of(spec))

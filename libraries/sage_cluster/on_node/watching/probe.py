@@ -5,9 +5,7 @@ Avoid slow imports in this module: a status query spends most of its time starti
 
 from __future__ import annotations
 
-import json
 import os
-import signal
 import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -15,7 +13,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.cluster_record import cluster_files
 from sage_cluster.on_node.deploy.inventory import read_inventory
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.main import handle_request, write_prefixed_line
+from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.session.run_record import read_run_record, select_parts
 from sage_cluster.on_node.session.saved_job_files import report_job_files
 from sage_cluster.on_node.session.sessions import (
@@ -30,12 +28,11 @@ from sage_cluster.on_node.watching.damage import JOBS_API_PART, find_ended_parts
 from sage_cluster.on_node.watching.raylet_health import get_raylet_health
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import NodeSpec, OptionalProbeFields, ProbeResponse, ProbeSpec, RepeatedProbeSpec
+    from sage_cluster.on_node.protocol import NodeSpec, OptionalProbeFields, ProbeResponse, ProbeSpec
     from sage_cluster.on_node.session.sessions import Process
 
-STDIN_FD = 0
 
-
+@runs_in("container or host")
 def probe(spec: ProbeSpec) -> ProbeResponse:
     """Return the status of Ray on this node.
 
@@ -75,23 +72,6 @@ def probe(spec: ProbeSpec) -> ProbeResponse:
         **report_job_files(temp_dir, spec["log_dir"]),
         "clock": time.time(),
     }
-
-
-def probe_repeatedly(spec: RepeatedProbeSpec) -> None:
-    """Send this node's status now, and again whenever a line arrives on standard input.
-
-    The loop ends when standard input closes or stays idle for ``spec["silence"]`` seconds, or when Ray is no longer
-    running.
-    """
-    with suppress(OSError), open("/proc/self/comm", "w") as comm_file:
-        comm_file.write("sage-probe")  # distinguishes this process from Ray's Python processes
-    while True:
-        signal.setitimer(signal.ITIMER_REAL, spec["answer_timeout"])  # kills this process, even if it hangs
-        result = handle_request(probe, spec)
-        signal.setitimer(signal.ITIMER_REAL, spec["silence"])
-        write_prefixed_line(json.dumps(result), spec["message_frame"])
-        if not result.get("processes") or not os.read(STDIN_FD, 4096):
-            return
 
 
 def _probe_ray_node_list(spec: NodeSpec, gcs: Process | None, foreign_processes: list[Process]) -> OptionalProbeFields:

@@ -1,4 +1,4 @@
 """Code that runs on a node to inject and heal faults.
 
-``Lab.run`` sends this code to the node, so it may use only the standard library.
+`sage_lab.faults.agent` sends this code to the node, so it may use only the standard library.
 """

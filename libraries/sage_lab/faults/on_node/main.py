@@ -1,11 +1,10 @@
-"""The entry point on a node: calls a function with a JSON request and returns a JSON result."""
+"""The entry point on a node: calls a function, and reports why a fault cannot be applied."""
 
 from __future__ import annotations
 
-import json
-import sys
 import time
 from collections.abc import Callable
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from sage_lab.faults.on_node import lease
@@ -15,15 +14,12 @@ if TYPE_CHECKING:
     from sage_lab.faults.on_node.protocol import EffectRequest
 
 
-def run(function: Callable[[Any], object], request_json: str) -> str:
-    """Call ``function`` with the decoded JSON request, and return its result as JSON.
-
-    If the function raises CannotApplyFaultError, the result is ``{"problem": message}``. Other exceptions propagate.
-    """
+def run(function: Callable[[Any], object], request: object) -> object:
+    """Return ``function(request)``, or ``{"problem": message}`` if that raises CannotApplyFaultError."""
     try:
-        return json.dumps(function(json.loads(request_json)))
+        return function(request)
     except CannotApplyFaultError as error:
-        return json.dumps({"problem": str(error)})
+        return {"problem": str(error)}
 
 
 def prepare(request: EffectRequest) -> dict[str, dict[str, Any]]:
@@ -72,5 +68,5 @@ def check_recovery(request: EffectRequest) -> dict[str, str]:
 def _create_effect(request: EffectRequest) -> Effect:
     """Create the `Effect` object that implements the requested fault."""
     module_name, class_name = request["effect"]
-    effect_class: type[Effect] = getattr(sys.modules[module_name], class_name)
+    effect_class: type[Effect] = getattr(import_module(module_name), class_name)
     return effect_class(request["fault"], request["plan"])

@@ -47,8 +47,10 @@ NORMALLY_GROWING_DIRECTORIES = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log")
 They hold Ray's sessions, the logs that the cluster managers save, and the system logs (about 16 MB per boot).
 """
 _FAULT_FILE_SUBSTRING = "sage-fault-"
-FAULT_ARTIFACT_PATTERN = re.compile(r"sage[-_](lab-)?fault| -I -S - ")
-"""Matches the names of objects that faults create, and the command line of a node's agent."""
+FAULT_LABEL, CHECK_LABEL = "sage-lab-fault", "sage-lab-check"
+"""The words on the command lines of the lab's programs that change a node, and of those that only inspect it."""
+FAULT_ARTIFACT_PATTERN = re.compile(r"sage[-_](lab-)?fault")
+"""Matches the names of objects that faults create, and `FAULT_LABEL`."""
 _CRON_PROGRAM_NAMES = {"cron", "crond", "atd"}
 _SERVICE_CGROUP_PATTERN = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.slice/)?(?!sshd?[.@])[^/]+\.service)")
 
@@ -129,7 +131,7 @@ def list_cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
 def _find_unexpected_processes() -> dict[str, str]:
     """Return the command lines of unexpected processes, keyed by ``<pid>.<start time>``.
 
-    The expected processes are those of the cluster's user, the operating system, the SSH server and this program.
+    The expected processes are those of the cluster's user, the operating system, the SSH server and the checks.
     """
     cluster_user_uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
     excluded_pids = set(processes.iter_pid_and_ancestors(os.getpid()))
@@ -141,6 +143,7 @@ def _find_unexpected_processes() -> dict[str, str]:
             pid in excluded_pids
             or sshd.is_server_process(pid)  # asked now, because a login may have begun during this search
             or is_kernel_thread
+            or _find_label(argv) == CHECK_LABEL
             or "/containerd-shim" in processes.read_executable_path(pid)  # the container's own processes still count
             or processes.read_owner_uid(pid) == cluster_user_uid
             or not processes.read_state(pid, start_time)
@@ -150,8 +153,14 @@ def _find_unexpected_processes() -> dict[str, str]:
             _read_lines(f"/proc/{pid}/cgroup"),
             map(processes.read_executable_path, processes.iter_pid_and_ancestors(pid)),
         ):
-            command_by_process[f"{pid}.{start_time}"] = " ".join(argv)[:80]
+            command_by_process[f"{pid}.{start_time}"] = _find_label(argv) or " ".join(argv)[:80]
     return command_by_process
+
+
+def _find_label(argv: list[str]) -> str:
+    """Return the label of one of the lab's programs, or of a command that starts one. Others have none."""
+    match = re.search(rf" -I -S -X ({CHECK_LABEL}|{FAULT_LABEL}=\w+) -c ", " ".join(argv))
+    return match[1] if match else ""
 
 
 def measure_directory_bytes(directory: str, disk_path: str) -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import socket
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -95,6 +96,11 @@ class DockerEngine:
         if result.returncode == _SIGKILL_EXIT_STATUS and time.monotonic() - started_at >= timeout:
             raise CommandTimeoutError.on(node, argv, timeout)
         return result
+
+    def start_connected(self, node: str, user: NodeUser, argv: Sequence[str]) -> socket.socket:
+        options = ["--interactive", "--workdir", user.home, *user.exec_options]
+        command = ["docker", "--host", self.address, "exec", *options, self.get_container_name(node), *argv]
+        return commands.start_connected(command, _get_docker_environment())
 
     def get_state_and_pid(self, node: str) -> tuple[State, int]:
         """Return the state of a node's container and the host PID of its init process. The PID is 0 if stopped."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
@@ -159,6 +160,10 @@ class RuncRuntime:
                 on_timeout=kill_running_command,
                 inherit_locks=False,
             )
+
+    def start_connected(self, node: str, user: NodeUser, argv: Sequence[str]) -> socket.socket:
+        options = ["--cwd", user.home, *user.exec_options]
+        return commands.start_connected([*self._runc_command, "exec", *options, self._get_container_id(node), *argv])
 
     def get_state_and_pid(self, node: str) -> tuple[State, int]:
         """Return the state of a node's container and the host PID of its init process. The PID is 0 if stopped."""

@@ -173,6 +173,9 @@ class ExistingMachine(Machine):
             )
         return self.connection.run(argv, root=user == "root", timeout=timeout, stdin=stdin)
 
+    def start_connected(self, argv: Sequence[str]) -> socket.socket:
+        return self.connection.start_connected(argv)
+
     def connect(self, port: int, *, host: str = LOOPBACK_ADDRESS, timeout: float = 10.0) -> socket.socket:
         tunnel = self.tunnel_connection.open_tunnel(host, port)
         tunnel.settimeout(timeout)

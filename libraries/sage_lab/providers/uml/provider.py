@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import socket
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -321,6 +322,12 @@ class UmlMachine(ContainerMachine):
         return self.provider.call_in_lab_network(
             lambda: connection.run(argv, root=user == "root", timeout=timeout, stdin=stdin)
         )
+
+    @runs_in_host_namespaces
+    def start_connected(self, argv: Sequence[str]) -> socket.socket:
+        self._require_state("running", "run a command")
+        connection = self.provider.connection_pool.get_connection(self, "root")
+        return self.provider.call_in_lab_network(lambda: connection.start_connected(argv))
 
     @runs_in_host_namespaces
     def write_protect(self, directory: str, *, protect: bool) -> None:

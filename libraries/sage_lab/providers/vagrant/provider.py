@@ -7,6 +7,7 @@ import hashlib
 import json
 import os
 import shutil
+import socket
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -28,6 +29,7 @@ from sage_lab.model import CONTROLLER_LAST_OCTET, Completed, LabNode, NodeHealth
 from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.guest_load import Probe
+from sage_lab.providers.ssh_access import MachineSshClient
 from sage_lab.providers.vagrant import box, console_log, libvirt
 from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES, select_libvirt_driver
 from sage_lab.providers.vagrant.networks import ROLES as NETWORK_ROLES
@@ -342,11 +344,15 @@ class VirtualMachine(Machine):
         return f"{_GUEST_PYTHON_PREFIX}/bin/python"
 
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
+        return self._get_connection(user).run(argv, root=user == "root", timeout=timeout, stdin=stdin)
+
+    def start_connected(self, argv: Sequence[str]) -> socket.socket:
+        return self._get_connection("root").start_connected(argv)
+
+    def _get_connection(self, user: str) -> MachineSshClient:
         if (state := self.domain.read_state()) != "running":
             raise NodeStateError(f"the node is {state}", where=self.name, fix="power it on, or thaw it, first")
-        return self.provider.connection_pool.get_connection(self, user).run(
-            argv, root=user == "root", timeout=timeout, stdin=stdin
-        )
+        return self.provider.connection_pool.get_connection(self, user)
 
     def health(self) -> NodeHealth:
         """Return the machine's health.

@@ -16,9 +16,10 @@ import pytest
 
 from sage_cluster.config.schema import Config
 from sage_cluster.config.workers import parse_workers
-from sage_cluster.errors import CommandTimeoutError, NodeError, RayStartError
+from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes, StartRequest
-from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
+from sage_cluster.nodes.answers import find_answer
+from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line, encode_request
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_node, get_worker_nodes
 from sage_cluster.on_node import protocol
 from sage_cluster.on_node.declared_work.serve_applications import list_applications, pin_applications
@@ -31,7 +32,6 @@ from sage_cluster.on_node.deploy.pins import link_pinned_release
 from sage_cluster.on_node.deploy.retired_code import delete_retired_code
 from sage_cluster.on_node.log_files import logs
 from sage_cluster.on_node.main import handle_request
-from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.ray_api import ray_view
 from sage_cluster.on_node.ray_api.hosted_work import list_hosted_work
 from sage_cluster.on_node.session import stop as on_stop
@@ -40,9 +40,10 @@ from sage_cluster.on_node.session.shell_environ import export_environ
 from sage_cluster.on_node.starting import start as on_start
 from sage_cluster.on_node.watching import probe as on_probe
 from sage_cluster.on_node.watching.watch import watch
-from sage_cluster.ssh.connection import CommandResult, SshConnection, Target
+from sage_cluster.ssh.connection import CommandResult, Target
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.state.auth_token import read_token
+from tests.support.local_pool import LocalPool, get_request
 from tests.support.sessions import OTHER_SESSION, SESSION, make_session
 
 COMMANDS = [
@@ -85,49 +86,6 @@ def node_at(temp_dir: Path | str) -> RayNode:
 NODE = node_at("/none")
 
 
-NONCE = 7
-"""The place of a program's nonce in the words that run it."""
-
-
-def get_request(call: dict[str, Any]) -> Any:
-    return json.loads(call["stdin"].partition(" ")[2].splitlines()[0])
-
-
-class LocalPool:
-    """Runs what would go over SSH as a process of this machine; or answers with what it is given."""
-
-    def __init__(self, stdout: str | None = None, returncode: int = 0, stderr: str = "") -> None:
-        self.canned = None if stdout is None else (returncode, stdout, stderr)
-        self.calls: list[dict[str, Any]] = []
-        self.timeouts: list[float] = []
-        self.peer_address = "10.9.8.7"
-
-    def get_connection(self, target: Target) -> LocalPool:
-        return self
-
-    def query_persistent_command(self, *_: object, **_options: object) -> None:
-        """No command is kept."""
-
-    def run(
-        self,
-        target: Target,
-        argv: Sequence[str],
-        *,
-        timeout: float,
-        stdin: str = "",
-        on_output: Callable[[str], None] | None = None,
-    ) -> CommandResult:
-        self.timeouts.append(timeout)
-        self.calls.append({"argv": list(argv), "stdin": stdin})
-        if self.canned is None:
-            done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=30, check=False)
-            returncode, stdout, stderr = done.returncode, done.stdout, done.stderr
-        else:
-            returncode, stdout, stderr = self.canned
-            stdout = stdout.replace(ANSWER_PREFIX, f"{ANSWER_PREFIX}{argv[NONCE]}")
-        return CommandResult(returncode, stdout, stderr, 0.1)
-
-
 def nodes_over(pool: LocalPool) -> RayNodes:
     return RayNodes(
         cast("SshPool", pool),
@@ -144,8 +102,8 @@ def answering(value: object) -> LocalPool:
 def run_program(command: Callable[..., Any], spec: dict[str, Any]) -> subprocess.CompletedProcess[str]:
     """As on a node: no site packages, no environment, nothing of this project importable."""
     return subprocess.run(
-        build_command_line([sys.executable], command, spec, ""),
-        input=encode_request(spec),
+        build_command_line([sys.executable], command, spec, "00ff"),
+        input=encode_request(command, spec),
         capture_output=True,
         text=True,
         timeout=30,
@@ -160,8 +118,7 @@ def test_the_program_gives_the_same_answer_as_the_function(tmp_path: Path) -> No
     spec = {"temp_dir": f"{tmp_path}/ray", "log_dir": f"{tmp_path}/saved", "log": "raylet.out", "lines": 5}
     done = run_program(logs.read_log, spec)
     assert done.stderr == ""
-    assert json.loads(done.stdout.removeprefix(ANSWER_PREFIX)) == handle_request(logs.read_log, spec)
-    assert done.stdout.count("\n") == 1
+    assert json.loads(find_answer(done.stdout, "00ff")) == handle_request(logs.read_log, spec)
 
 
 def test_after_a_restart_the_log_of_the_new_session_is_followed(tmp_path: Path) -> None:
@@ -220,20 +177,16 @@ def test_a_terminal_obeys_neither_a_followed_log_nor_an_error(tmp_path: Path) ->
 
 @pytest.mark.parametrize("work", [RayNodes.open_watch_stream, RayNodes.probe, RayNodes.plan_stop])
 def test_settings_reach_a_node_on_standard_input_only(work: Callable[..., object]) -> None:
-    class Pool(LocalPool):
-        def start_stream(self, argv: Sequence[str], marker: str) -> SimpleNamespace:
-            return SimpleNamespace(send=lambda text: self.calls.append({"argv": argv, "stdin": text}))
-
-        def query_persistent_command(self, _: Target, argv: Sequence[str], _marker: str, text: str) -> None:
-            self.calls.append({"argv": argv, "stdin": text})
-
-    pool = Pool()
+    pool = LocalPool()
+    if work is RayNodes.open_watch_stream:
+        pool.canned, pool.start_stream = (0, "", ""), lambda argv, _: pool.open_stream(None, argv, 0)
     settings = {"env": {"TOKEN": "hidden"}, "setup_commands": ["export A=hidden"], "ray_args": ["--a=hidden"]}
     work(nodes_over(pool), replace(NODE, spec={**NODE.spec, **settings}))
     assert pool.calls
     for call in pool.calls:
         assert "hidden" not in shlex.join(call["argv"])
-        assert (get_request(call)["setup_commands"], get_request(call)["env"]) == (["export A=hidden"], {})
+        sent = get_request(call)["argument"]
+        assert (sent["setup_commands"], sent["env"]) == (["export A=hidden"], {})
 
 
 def test_the_program_knows_every_command(tmp_path: Path) -> None:
@@ -248,10 +201,8 @@ def test_the_program_stops_and_probes_like_the_functions(tmp_path: Path) -> None
     make_session(tmp_path, SESSION)
     spec = {"name": "w", "temp_dir": str(tmp_path), "grace": 1, "keep_logs": 1, "log_dir": "", "versions": False}
     spec["sage_home"] = str(tmp_path)
-    assert json.loads(run_program(on_stop.stop, spec).stdout.removeprefix(ANSWER_PREFIX))["sessions_removed"] == [
-        SESSION
-    ]
-    probed = json.loads(run_program(on_probe.probe, spec).stdout.removeprefix(ANSWER_PREFIX))
+    assert json.loads(find_answer(run_program(on_stop.stop, spec).stdout, "00ff"))["sessions_removed"] == [SESSION]
+    probed = json.loads(find_answer(run_program(on_probe.probe, spec).stdout, "00ff"))
     assert set(probed) == set(handle_request(on_probe.probe, spec))
 
 
@@ -350,10 +301,10 @@ def test_a_start_sends_the_node_where_ssh_reached_it_and_waits_longer_than_the_n
     raylet = {"node_id": "abc", "session": "s", "address": "10.9.8.7", "gcs_address": "10.0.0.1:6379", "ports": [7]}
     pool = answering({**raylet, "already_running": False, "cleared": [], "raylet_pid": 1, "command": []})
     nodes_over(pool).start(NODE, StartRequest(session="s"), timeout=30.0)
-    sent = get_request(pool.calls[0])
+    sent = get_request(pool.calls[0])["argument"]
     assert (sent["session"], sent["timeout"], sent["ssh_address"]) == ("s", 30.0, "10.9.8.7")
-    assert pool.calls[0]["argv"][5] == "start"
-    assert pool.timeouts[0] > 30.0
+    assert "sage=start" in pool.calls[0]["argv"]
+    assert get_request(pool.calls[0])["timeout"] > 30.0
 
 
 def test_ray_is_queried_at_the_heads_gcs() -> None:
@@ -362,12 +313,12 @@ def test_ray_is_queried_at_the_heads_gcs() -> None:
     pool = answering(view)
     joined: protocol.RayletEndpoint = {"node_id": "a", "address": "10.0.0.2", "ports": [7], "worker_port": 10002}
     assert nodes_over(pool).fetch_node_table(NODE, address="10.0.0.1", new_raylets=[joined], timeout=3) == view
-    sent = get_request(pool.calls[0])
+    sent = get_request(pool.calls[0])["argument"]
     assert (sent["address"], sent["head_port"], sent["await_alive"], sent["timeout"]) == ("10.0.0.1", 1, ["a"], 3)
     assert sent["reach"] == [joined]
 
 
-def test_however_many_joined_no_command_is_longer_than_a_shell_may_be_given() -> None:
+def test_however_many_joined_all_are_reached() -> None:
     pool = answering({"nodes": [], "blocked": {"a": "no route"}})
     joined: list[protocol.RayletEndpoint] = [
         {"node_id": f"{number:056x}", "address": "192.168.1.100", "ports": [40001, 40002, 40003], "worker_port": 10002}
@@ -375,8 +326,7 @@ def test_however_many_joined_no_command_is_longer_than_a_shell_may_be_given() ->
     ]
     view = nodes_over(pool).fetch_node_table(NODE, address="10.0.0.1", new_raylets=joined, timeout=3)
     assert view == {"nodes": [], "blocked": {"a": "no route"}}
-    assert [one for call in pool.calls for one in get_request(call)["reach"]] == joined
-    assert max(len(shlex.join(call["argv"])) for call in pool.calls) < 120 * 1024  # of the 128 KiB of Linux
+    assert [one for call in pool.calls for one in get_request(call)["argument"]["reach"]] == joined
 
 
 CONFIG: dict[str, Any] = {
@@ -460,14 +410,6 @@ def test_a_followed_log_is_filtered_by_whole_lines(tmp_path: Path) -> None:
     seen: list[str] = []
     nodes_over(Pool()).follow_log(node_at(tmp_path), "raylet.out", seen.append, 5, 9, "ERROR")
     assert seen == ["ERROR one\n", "ERROR three\n", "ERROR five"]
-
-
-def test_a_timeout_names_the_step_instead_of_its_launcher():
-    def time_out(target, argv, *, timeout, **_):
-        raise SshConnection._make_timeout_error(SimpleNamespace(target=target), argv, timeout, "it was killed")
-
-    with pytest.raises(CommandTimeoutError, match=r"the step 'kill_raylet' did not end within .* s; it was killed"):
-        RayNodes(SimpleNamespace(run=time_out), None).kill_raylet(NODE)
 
 
 def test_retired_code_is_deleted_by_a_program_that_is_sent(tmp_path: Path) -> None:

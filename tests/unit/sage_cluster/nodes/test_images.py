@@ -158,7 +158,7 @@ def test_options_stay_text_and_secrets_stay_off_the_command_line(home):
     image = {"name": "ray:1", "run_options": ["--label 'a=$(id) !'", "-v ~/a:~/b"]}
     spec = make_spec(home, image, env={"A": "hunter2"}, num_gpus=1)
     argv = build_command_line(spec["pythons"], start, spec, "")
-    assert sum(map(len, argv)) < 120_000  # the login shell gets one argument, which Linux limits to 128 KiB
+    assert sum(map(len, argv)) < 40_000  # the login shell gets one argument, which Linux limits to 128 KiB
     assert run(home, argv).returncode == 0
     expected = {"a=$(id) !", f"{home}/a:{home}/b", f"{home}/t ann:{home}/t ann", "--gpus", "2000:2000", IMAGE_ID}
     assert expected <= {*(home / "run").read_text().splitlines()}

@@ -16,7 +16,8 @@ from sage_cluster.nodes.answers import WatchStream, find_answer, parse_answer
 from sage_cluster.nodes.program import ANSWER_PREFIX
 from sage_cluster.nodes.status import query_node_statuses
 from sage_cluster.on_node.watching.probe import probe
-from sage_cluster.ssh.connection import CommandResult, SshStream, Target
+from sage_cluster.ssh.connection import SshStream, Target
+from tests.support.local_pool import CannedStream, LocalPool
 
 PROBE = {
     "processes": [],
@@ -59,18 +60,16 @@ HOSTILE = {
 CONFIG = Config.model_validate({"head": {"host": "h"}, "workers_ssh_hosts": "bad,good"})
 
 
-class Pool:
+class Pool(LocalPool):
     """Answers every command; the node ``bad`` with what it is given, the others as they should."""
 
     def __init__(self, bad: str) -> None:
+        super().__init__()
         self._bad = bad
 
-    def run(self, target: Target, argv: list[str], *, timeout: float, stdin: str = "", **_: object) -> CommandResult:
+    def open_stream(self, target: Target, argv: list[str], _timeout: float) -> CannedStream:
         output = self._bad if target.host == "bad" else json.dumps(PROBE)
-        return CommandResult(0, f"Welcome!{ANSWER_PREFIX}{argv[7]}{output}\n", "", 0.1)
-
-    def query_persistent_command(self, *_: object, **_options: object) -> None:
-        """No command is kept."""
+        return CannedStream({"argv": argv, "stdin": ""}, 0, f"Welcome!{ANSWER_PREFIX}{output}\n", "")
 
 
 @pytest.mark.parametrize("output", HOSTILE.values(), ids=HOSTILE)

@@ -15,10 +15,10 @@ from typing import Any
 
 import pytest
 
-from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
+from sage_cluster.nodes.answers import find_answer
+from sage_cluster.nodes.program import build_command_line, encode_request
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.log_files.logs import read_log
-from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.session.session_files import list_session_directories, remove_sessions
 from sage_cluster.on_node.session.sessions import ForeignRayError
 from sage_cluster.on_node.session.stop import kill_raylet, plan_stop, stop
@@ -100,8 +100,8 @@ def test_an_ordinary_user_sees_that_ray_is_roots(
 ) -> None:
     raylet = fakes.raylet(temp_dir)
     done = subprocess.run(
-        build_command_line([PYTHON], command, spec_of(temp_dir), ""),
-        input=encode_request(spec_of(temp_dir)),
+        build_command_line([PYTHON], command, spec_of(temp_dir), "00ff"),
+        input=encode_request(command, spec_of(temp_dir)),
         capture_output=True,
         text=True,
         timeout=20,
@@ -111,7 +111,7 @@ def test_an_ordinary_user_sees_that_ray_is_roots(
     )
     assert done.returncode == 0, done.stderr
     assert done.stderr == ""
-    found = json.loads(done.stdout.removeprefix(ANSWER_PREFIX))
+    found = json.loads(find_answer(done.stdout, "00ff"))
     expected = f"the Ray of user 'root' runs in {temp_dir} (raylet, process {raylet})"
     assert expected in found["ray_problem" if command is probe else "problem"]
     assert pids(temp_dir) == [raylet]

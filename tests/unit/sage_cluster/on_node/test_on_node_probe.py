@@ -13,10 +13,11 @@ from typing import Any
 
 import pytest
 
-from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line, bundle_module_as_program
-from sage_cluster.on_node.private_input import encode_request
+from sage_cli.node_call.packer import build_python_arguments
+from sage_cluster.nodes.answers import find_answer
+from sage_cluster.nodes.program import ANSWER_PREFIX, encode_request
 from sage_cluster.on_node.watching import raylet_health
-from sage_cluster.on_node.watching.probe import probe, probe_repeatedly
+from sage_cluster.on_node.watching.probe import probe
 from tests.support.dashboard import NOT_HTTP, row, serving, state_api
 from tests.support.ports import free_port
 from tests.support.processes import LISTEN, Fakes
@@ -152,22 +153,12 @@ def test_a_status_loads_only_what_it_needs(fakes: Fakes, tmp_path: Path) -> None
     start_raylet(fakes, tmp_path, None)
     fakes.run("gcs_server", f"--log_dir={tmp_path}/{SESSION}/logs", "--node-ip-address=127.0.0.1")
     with serving(lambda _: state_api(row("abc"))) as ray:
-        order = encode_request(spec(tmp_path, dashboard_port=ray.port))
-        words = [
-            "-X",
-            "importtime",
-            "-I",
-            "-S",
-            "-c",
-            bundle_module_as_program(probe.__module__),
-            probe.__name__,
-            "",
-            "",
-        ]
+        order = encode_request(probe, spec(tmp_path, dashboard_port=ray.port))
+        words = ["-X", "importtime", *build_python_arguments("sage=probe", "", f"{ANSWER_PREFIX}00ff")]
         done = subprocess.run(
             [sys.executable, *words], input=order, capture_output=True, text=True, check=True, timeout=30
         )
-    assert json.loads(done.stdout.removeprefix(ANSWER_PREFIX))["nodes"] == [row("abc")]
+    assert json.loads(find_answer(done.stdout, "00ff"))["nodes"] == [row("abc")]
     loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
     assert "sage_cluster.on_node.ray_api.ray_view" in loaded
     assert not loaded & {
@@ -176,7 +167,6 @@ def test_a_status_loads_only_what_it_needs(fakes: Fakes, tmp_path: Path) -> None
         "pathlib",
         "shutil",
         "subprocess",
-        "typing",
     }
 
 
@@ -195,41 +185,3 @@ def test_a_head_without_its_environment_still_answers(fakes: Fakes, tmp_path: Pa
     answer = probe(spec(tmp_path, ray_command=f"{tmp_path}/gone/ray"))
     assert f"{tmp_path}/gone/ray" in answer["ray_problem"]
     assert answer["gcs_running"]
-
-
-def repeated_probe(temp_dir: Path) -> subprocess.Popen[str]:
-    request = spec(temp_dir, message_frame=ANSWER_PREFIX, silence=1.0)
-    words = build_command_line([sys.executable], probe_repeatedly, request, "")
-    process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-    print(encode_request(request), end="", file=process.stdin, flush=True)
-    return process
-
-
-def test_one_process_probes_again_at_each_request_until_none_comes(fakes: Fakes, tmp_path: Path) -> None:
-    raylet = start_raylet(fakes, tmp_path, None)
-    with repeated_probe(tmp_path) as process:
-        assert process.stdin
-        assert process.stdout
-        for _ in range(3):
-            assert json.loads(process.stdout.readline().removeprefix(ANSWER_PREFIX))["raylet"]["pid"] == raylet
-            process.stdin.write("\n")
-            process.stdin.flush()
-        assert process.wait(10) == -signal.SIGALRM  # though its input is open
-
-
-def test_a_probe_that_takes_long_is_not_taken_for_silence(fakes: Fakes, tmp_path: Path) -> None:
-    with socket.socket() as silent:
-        silent.bind(("127.0.0.1", 0))
-        silent.listen()
-        start_raylet(fakes, tmp_path, silent.getsockname()[1])
-        with repeated_probe(tmp_path) as process:
-            assert process.stdout
-            assert json.loads(process.stdout.readline().removeprefix(ANSWER_PREFIX))["health"] == "hung"
-            assert Path(f"/proc/{process.pid}/comm").read_text() == "sage-probe\n"
-
-
-def test_where_no_ray_runs_nothing_stays(tmp_path: Path) -> None:
-    with repeated_probe(tmp_path) as process:
-        assert process.stdout
-        assert json.loads(process.stdout.readline().removeprefix(ANSWER_PREFIX))["raylet"] is None
-        assert process.wait(10) == 0

@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
-from sage_cluster.on_node.private_input import encode_request
+from sage_cluster.nodes.answers import find_answer
+from sage_cluster.nodes.program import build_command_line, encode_request
 from sage_cluster.on_node.ray_api.ray_view import (
     RayDoesNotAnswerError,
     await_raylet_end,
@@ -82,15 +82,15 @@ def test_a_dashboard_of_the_loopback_alone_is_queried_there(host: str) -> None:
 def test_a_proxy_of_the_environment_is_not_used() -> None:
     with serving(lambda _: state_api(row("a"))) as server:
         query = subprocess.run(
-            build_command_line([sys.executable], ray_view, spec(server.port), ""),
-            input=encode_request(spec(server.port)),
+            build_command_line([sys.executable], ray_view, spec(server.port), "00ff"),
+            input=encode_request(ray_view, spec(server.port)),
             env={"http_proxy": f"http://127.0.0.1:{free_port()}", "PATH": "/bin"},
             capture_output=True,
             text=True,
             timeout=30,
             check=True,
         )
-    assert json.loads(query.stdout.removeprefix(ANSWER_PREFIX)) == {"blocked": {}, "nodes": [row("a")]}
+    assert json.loads(find_answer(query.stdout, "00ff")) == {"blocked": {}, "nodes": [row("a")]}
 
 
 def test_it_waits_until_the_awaited_nodes_are_alive() -> None:

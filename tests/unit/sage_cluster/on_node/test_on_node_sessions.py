@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
-from sage_cluster.on_node.private_input import encode_request
+from sage_cluster.nodes.answers import find_answer
+from sage_cluster.nodes.program import build_command_line, encode_request
 from sage_cluster.on_node.session.session_files import list_session_directories, remove_sessions
 from sage_cluster.on_node.session.sessions import TEMP_DIR_VARIABLE, find_session_processes
 from sage_cluster.on_node.session.stop import kill_raylet
@@ -181,17 +181,17 @@ def test_another_process_with_the_same_pid_is_not_the_one(fakes: Fakes, tmp_path
 
 def test_the_caller_and_its_ancestors_do_not_belong(tmp_path: Path) -> None:
     """The node-side program runs below a shell that carries the directory's environment variable."""
-    words = build_command_line([sys.executable], kill_raylet, {"temp_dir": str(tmp_path)}, "")
+    words = build_command_line([sys.executable], kill_raylet, {"temp_dir": str(tmp_path)}, "00ff")
     done = subprocess.run(
         ["sh", "-c", '"$@"; true', "sh", *words],
-        input=encode_request({"temp_dir": str(tmp_path)}),
+        input=encode_request(kill_raylet, {"temp_dir": str(tmp_path)}),
         env={**os.environ, TEMP_DIR_VARIABLE: str(tmp_path)},
         capture_output=True,
         text=True,
         check=True,
         timeout=20,
     )
-    assert json.loads(done.stdout.removeprefix(ANSWER_PREFIX)) == {"pid": None}
+    assert json.loads(find_answer(done.stdout, "00ff")) == {"pid": None}
     probe = (
         "import json, sys; sys.path.insert(0, sys.argv[1]); from sage_cluster.on_node.session.sessions import *; "
         "print(len(find_session_processes(sys.argv[2])))"

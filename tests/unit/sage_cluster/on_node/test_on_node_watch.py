@@ -17,8 +17,7 @@ from typing import Any
 
 import pytest
 
-from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
-from sage_cluster.on_node.private_input import encode_request
+from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line, encode_request
 from sage_cluster.on_node.session.sessions import DASHBOARD_COMMAND_FILE, Process
 from sage_cluster.on_node.system.processes import read_process_stat
 from sage_cluster.on_node.watching import raylet_health
@@ -42,7 +41,7 @@ def watching(tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
     }
     words = build_command_line([sys.executable], watch, spec, "")
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
-        print(encode_request(spec), end="", file=process.stdin, flush=True)
+        print(encode_request(watch, spec, process.stdout.readline()), end="", file=process.stdin, flush=True)
         yield process
         process.kill()
 

@@ -3,7 +3,6 @@
 import os
 import stat
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,6 @@ import pytest
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.private_input import encode_request
 from sage_cluster.on_node.session.private_directories import hide_saved_logs
 from sage_cluster.on_node.starting.preflight import create_temp_dir
 from sage_cluster.on_node.system.environment import RayEnvironment
@@ -39,13 +37,6 @@ def test_a_health_check_is_in_no_command_line():
     assert "exited with status 3" in failure
     check["command"] = "! { cat /proc/$$/cmdline; env; } | grep -a marked"
     assert run_health_check({"health_check": check, "sage_home": ""}, RayEnvironment("", "", (), {})) == ""
-
-
-def test_a_request_arrives_whole_and_leaves_later_input_unread():
-    program = "from sage_cluster.on_node.private_input import *; print(read_request() + input())"
-    request = encode_request({"text": f"é {AWKWARD}" * 20_000})
-    output = subprocess.check_output([sys.executable, "-c", program], input=f"\x04\0{request}token\n", text=True)
-    assert output == f"{request.partition(' ')[2]}token\n"
 
 
 def test_only_default_directories_are_private():

@@ -21,6 +21,16 @@ class BrokenChannel:
 
     def __init__(self, error: Exception) -> None:
         self._error = error
+        self.in_buffer = SimpleNamespace(set_event=lambda _: None)
+
+    def exit_status_ready(self) -> bool:
+        return False
+
+    def recv_stderr_ready(self) -> bool:
+        return False
+
+    def recv_ready(self) -> bool:
+        return True
 
     def settimeout(self, seconds: float) -> None:
         pass
@@ -41,7 +51,7 @@ def test_what_paramiko_raises_when_a_socket_breaks_is_a_lost_connection(method: 
     """paramiko's write_all raises a bare EOFError; one that escaped would hide what became of all other nodes."""
     channel: Any = BrokenChannel(error)
     transport: Any = SimpleNamespace(listeners={})
-    stream = SshStream(SshConnection(Target("here"), transport, 1.0), channel, transport)
+    stream = SshStream(SshConnection(Target("here"), transport, 1.0), channel, transport, 1.0)
     if method == "close":
         stream.close()  # all was said and done before
         return
@@ -69,7 +79,7 @@ def test_who_listens_hears_at_once_that_the_command_ended() -> None:
     server.start_server(threading.Event(), Server())
     client.start_client(timeout=10)
     client.auth_none("sage")
-    stream = SshStream(SshConnection(Target("here"), client, 1.0), client.open_session(), client)
+    stream = SshStream(SshConnection(Target("here"), client, 1.0), client.open_session(), client, 1.0)
     command = server.accept(10)
     heard: list[bool] = []
 
