@@ -286,6 +286,9 @@ class PartProgress(Progress):
         if result.message:
             self._print(Text(f"{data.full_name}: {result.message.strip()}", style="bold red"))
 
+    def result_file(self, *_: object) -> None:
+        """Name no file, because the whole run has its own."""
+
 
 def _get_timeline() -> Timeline | None:
     """Return the timeline that tracks the nodes' states, or None if no suite has imported SageLibrary yet."""
