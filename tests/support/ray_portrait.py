@@ -41,10 +41,12 @@ def describe(process):
     proc = Path("/proc", str(process.pid))
     status = dict(line.split(":", 1) for line in (proc / "status").read_text().splitlines())
     command = re.sub(r"_agent_command=\S+ -IS -c '[^']+' \S+ ", "_agent_command=", " ".join(process.cmdline()).strip())
+    # A title erases the environment unless its first variable was set again, and Ray 2.56 orders them at random.
+    environ = {} if command in AGENT_TITLES.values() else process.environ()
     return {
         "parent": label(process.parent()) if process.ppid() > 1 else "init",
         "command": sorted(blur(command).split()),
-        "environment": {name: blur(value) for name, value in process.environ().items() if name != "_"},
+        "environment": {name: blur(value) for name, value in environ.items() if name != "_"},
         "limits": (proc / "limits").read_text(),
         "status": {name: status[name] for name in STATUS_FIELDS},
         "directory": blur(process.cwd()),

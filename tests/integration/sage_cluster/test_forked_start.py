@@ -73,7 +73,10 @@ class Run:
 
         def has_metrics():
             portraits.append(self.portray(node))
-            return "raylet" in portraits[-1].get("metrics", {}).get("rss", ())
+            names = portraits[-1].get("metrics", {}).get("rss", ())
+            # A sample names a process without a title by its Python. With titled agents, that is a starting worker.
+            has_titles = len(portraits[-1]["processes"]["ray::RuntimeEnvAgent"]["command"]) == 1
+            return "raylet" in names and not (has_titles and any(name.startswith("/") for name in names))
 
         wait_for(has_metrics, seconds=45)
         return portraits[-1]
