@@ -7,7 +7,7 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from http import HTTPStatus
@@ -22,6 +22,7 @@ from sage_cluster.ssh.text import escape_control_characters
 if TYPE_CHECKING:
     from sage_cluster.cli.call import CliInvocation
     from sage_cluster.deployment.archive import Archive
+    from sage_cluster.on_node.protocol import SavedJobFiles
 
 
 def get_declared_name(job: dict[str, Any]) -> str | None:
@@ -37,6 +38,7 @@ class JobClient:
     local_port: int
     timeout_seconds: float
     token: str = field(repr=False)
+    keep_job_files: Callable[[str], Sequence[SavedJobFiles]] = lambda _: ()
 
     def run_ray_job_command(self, subcommand: str, *arguments: str) -> int:
         """Run a subcommand of `ray job`, and return its exit status. Of a traceback, only the error is printed."""
@@ -198,4 +200,6 @@ def _shorten_traceback(lines: Iterable[str]) -> Iterator[str]:
 def open_job_client(call: CliInvocation) -> Iterator[JobClient]:
     """Open an SSH tunnel to the dashboard, and yield a client that uses it. Raises NodeError or SshError."""
     with closing(call.create_manager(only=["head"])) as manager, manager.head.tunnel() as port:
-        yield JobClient(port, call.config_manager.load().deploy.timeout, manager.head.token())
+        yield JobClient(
+            port, call.config_manager.load().deploy.timeout, manager.head.token(), manager.head.keep_job_files
+        )

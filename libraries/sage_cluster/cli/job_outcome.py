@@ -23,6 +23,7 @@ RECONNECT_SECONDS = 120.0
 REQUEST_TIMEOUT_SECONDS = 15.0
 POLL_SECONDS = 2.0
 COMPARED_LINE_COUNT, MAX_TAIL_LENGTH = 20, 4096
+RUNTIME_ENV_CONFLICT = "Failed to merge the Job's runtime env"
 SUBMISSION_MARKER_KEY = "sage_submission"
 """The key in a job's metadata that tells apart two submissions with the same id."""
 
@@ -49,6 +50,8 @@ class JobFollower:
             click.echo(f"the job runs on; to end it: sage-cluster job stop {self._id}", err=True)
             raise
         self._print_state(job)
+        if job["status"] == "FAILED" and RUNTIME_ENV_CONFLICT in f"{job.get('message')} {self._printed_tail}":
+            click.echo("if the script passes a working_dir to ray.init(), submit it with --no-upload", err=True)
         return EXIT_STATUS_AND_TEXT_BY_STATE[job["status"]][0]
 
     def report_state(self) -> None:

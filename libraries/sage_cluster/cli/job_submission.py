@@ -6,6 +6,7 @@ import json
 import os
 import shlex
 import tempfile
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -19,7 +20,7 @@ from sage_cluster.cli.job_outcome import (
     JobFollower,
     UnknownOutcomeError,
 )
-from sage_cluster.errors import NodeError
+from sage_cluster.errors import NodeError, SshError
 
 _JSON_OPTIONS = ("entrypoint_resources", "entrypoint_label_selector")
 
@@ -45,6 +46,13 @@ class Submission:
             click.secho(str(error), fg="red", err=True)
             return UNKNOWN_OUTCOME_EXIT_STATUS
         return exit_status
+
+    def name_written_files(self, client: JobClient) -> None:
+        """Have the files that the ended job wrote on the head kept, and print where they are."""
+        scheme, _, archive = str(self.runtime_env.get("working_dir")).partition("://")
+        with suppress(NodeError, SshError):  # the job's outcome stands, and the node's watch keeps them too
+            for place in client.keep_job_files(archive.removesuffix(".zip")) if scheme == "gcs" else ():
+                click.echo(f"files that the job wrote are on the head, in {place['path']}", err=True)
 
     def _needs_ray_client(self) -> bool:
         """Return whether that client is worth its start, which takes longer than all else that `submit` does."""

@@ -129,7 +129,9 @@ def submit(
         if exit_status := submission.send(client):
             sys.exit(exit_status)
         if not no_wait:
-            sys.exit(JobFollower(client, submission.id).report_outcome(print_output=True))
+            exit_status = JobFollower(client, submission.id).report_outcome(print_output=True)
+            submission.name_written_files(client)
+            sys.exit(exit_status)
     click.echo(f"To follow it: sage-cluster job logs --follow {submission.id}", err=True)
 
 

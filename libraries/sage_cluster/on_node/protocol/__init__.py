@@ -62,6 +62,7 @@ from sage_cluster.on_node.protocol.deploy import PythonInfo as PythonInfo
 from sage_cluster.on_node.protocol.deploy import ReleaseInventory as ReleaseInventory
 from sage_cluster.on_node.protocol.deploy import ReleaseReadyMessage as ReleaseReadyMessage
 from sage_cluster.on_node.protocol.deploy import RollbackSpec as RollbackSpec
+from sage_cluster.on_node.protocol.log_files import FinishedJobSpec as FinishedJobSpec
 from sage_cluster.on_node.protocol.log_files import JobOutputResponse as JobOutputResponse
 from sage_cluster.on_node.protocol.log_files import JobOutputSpec as JobOutputSpec
 from sage_cluster.on_node.protocol.log_files import LogSpec as LogSpec

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing_extensions import NotRequired, TypedDict  # Before Python 3.12, pydantic needs these to check responses.
 
-from sage_cluster.on_node.protocol.common import FailFastList, NodeSpec
+from sage_cluster.on_node.protocol.common import FailFastList, NodeSpec, SpecWithTimeout
 
 
 class LogSpec(NodeSpec):
@@ -45,3 +45,9 @@ class LogTailResponse(TypedDict):
     text: str
     size: int
     files: FailFastList[str]
+
+
+class FinishedJobSpec(SpecWithTimeout):
+    """A request to keep the files that jobs wrote in the upload whose directory is named ``package``."""
+
+    package: str

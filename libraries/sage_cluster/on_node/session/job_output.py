@@ -51,11 +51,24 @@ def isolate_job_files(session_dir: Path, mount_points: Collection[str]) -> list[
                 records_by_name = _read_unpack_records(session_dir) if records_by_name is None else records_by_name
                 with suppress(OSError):
                     records = records_by_name.get(_normalize(path.name), [])
-                    _delete_unpacked_files(path, lock.stat().st_mtime, records, mount_points)
+                    for unpacked_path in _list_unpacked_files(path, lock.stat().st_mtime, records, mount_points):
+                        with suppress(OSError):
+                            os.unlink(unpacked_path)
         # Ray's own files here are the locks, and the archive of a download that was interrupted.
         rays_files = {path for lock in locks.values() for path in (lock, lock.with_suffix(""))}
         places += [path for path in entries if path not in rays_files]
     return [place for place in places if _drop_bytecode_and_empty_directories(str(place), mount_points)]
+
+
+def list_written_files(session_dir: Path, package_dir: Path, mount_points: Collection[str]) -> list[str]:
+    """Return the regular files that jobs wrote in one upload of a running session. Nothing is changed."""
+    unpacked: set[str] = set()
+    for lock in package_dir.parent.glob("*.lock"):
+        if _strip_suffix(lock.stem) == package_dir.name:
+            records = _read_unpack_records(session_dir).get(_normalize(package_dir.name), [])
+            unpacked = set(_list_unpacked_files(package_dir, lock.stat().st_mtime, records, mount_points))
+    paths = (path for path, _ in _iter_regular_files(str(package_dir), {*mount_points, f"{package_dir}/.venv"}))
+    return [path for path in paths if path not in unpacked and not ("/__pycache__/" in path and path.endswith(".pyc"))]
 
 
 def has_places_of_jobs(session_dir: Path) -> bool:
@@ -103,24 +116,22 @@ def _read_unpack_records(session_dir: Path) -> dict[str, list[tuple[float, int]]
     return records
 
 
-def _delete_unpacked_files(
+def _list_unpacked_files(
     package_dir: Path, locked_at: float, records: list[tuple[float, int]], mount_points: Collection[str]
-) -> None:
+) -> list[str]:
     if not records:
-        return
+        return []
     # The earliest time that fits the log is never later than the true one, so an error keeps too much.
     seconds, package_bytes = min(((logged - locked_at) % TIME_ZONE_STEP_SECONDS, size) for logged, size in records)
     if seconds > MAX_UNPACK_SECONDS:  # more likely, the disk has another clock than the log
-        return
+        return []
     size_by_path = {
         path: details.st_size
         for path, details in _iter_regular_files(str(package_dir), mount_points)
         if locked_at <= details.st_ctime <= locked_at + seconds  # unlike the mtime, a job cannot set it
     }
-    if sum(size for path, size in size_by_path.items() if not path.endswith(".pyc")) <= package_bytes:
-        for path in size_by_path:
-            with suppress(OSError):
-                os.unlink(path)
+    is_plausible = sum(size for path, size in size_by_path.items() if not path.endswith(".pyc")) <= package_bytes
+    return list(size_by_path) if is_plausible else []
 
 
 def _is_plain_directory(path: str, mount_points: Collection[str]) -> bool:

@@ -1,16 +1,15 @@
-"""Finds and removes Ray's session directories on this node, and saves their logs and their jobs' files."""
+"""Finds and removes Ray's session directories on this node, and saves their logs. `kept_files` saves jobs' files."""
 
 from __future__ import annotations
 
-import fcntl
 import os
 import re
 import shutil
 import stat
 import time
 import zlib
-from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -18,8 +17,9 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.log_files import log_limits
 from sage_cluster.on_node.session import state_files
 from sage_cluster.on_node.session.job_output import isolate_job_files
+from sage_cluster.on_node.session.kept_files import make_unique_path, move_job_files, save_job_files, try_lock_directory
 from sage_cluster.on_node.session.run_record import remove_run
-from sage_cluster.on_node.session.saved_job_files import JOB_FILES_PREFIX, list_job_file_dirs, measure_directories
+from sage_cluster.on_node.session.saved_job_files import JOB_FILES_PREFIX
 from sage_cluster.on_node.session.sessions import (
     DASHBOARD_COMMAND_FILE,
     Process,
@@ -37,7 +37,6 @@ UNARCHIVED_LOG_DIR_PREFIX = "saved_"
 LOG_MOVE_TIMEOUT_SECONDS = 10.0
 """Time limit for moving logs, so that a stop finishes even if logs are large or all nodes write to a shared home."""
 COPY_CHUNK_BYTES = 2**20
-SYNC_INTERVAL_BYTES = 64 * COPY_CHUNK_BYTES
 MAX_LOGS_SAVED_BY_REPAIR = 3000
 """The number of log files beyond which pruning and moving them would delay a repair noticeably."""
 PARTIAL_COPY_NAME = "partial-copy"
@@ -128,12 +127,12 @@ def remove_sessions(
         if _detach_from_shared_session(Path(link), Path(session_dir), bool(log_dir))
     ]
     for directory in list_session_directories(temp_dir):
-        job_places = isolate_job_files(directory.resolve(), _list_mount_points())
+        job_places = isolate_job_files(directory.resolve(), list_mount_points())
         if log_dir and (directory / "logs").is_dir():
             with suppress(OSError):  # The disk may have become read-only. The next start reports that.
                 shutil.move(
                     directory / "logs",
-                    _make_unique_path(directory.with_name(f"{UNARCHIVED_LOG_DIR_PREFIX}{directory.name}")),
+                    make_unique_path(directory.with_name(f"{UNARCHIVED_LOG_DIR_PREFIX}{directory.name}")),
                 )
         _remove_all_but_job_files(directory.resolve(), job_places, Path(temp_dir))
         if not directory.exists():
@@ -152,32 +151,6 @@ def remove_sessions(
     return removed_session_names
 
 
-def save_job_files(temp_dir: str, log_dir: str, timeout: float) -> None:
-    """Move the files that jobs of finished sessions wrote from ``temp_dir`` to ``log_dir``.
-
-    Files stay where they are if a copy fails, would fill the disk, or takes more than ``timeout`` seconds.
-    """
-    sources, target_dir = list_job_file_dirs(temp_dir), Path(log_dir).expanduser()
-    if not sources or not log_dir or os.path.realpath(target_dir) == os.path.realpath(temp_dir):
-        return
-    deadline = time.monotonic() + timeout
-    with _try_lock_directory(temp_dir) as is_free:
-        for source in map(Path, sources if is_free else ()):
-            with suppress(OSError):
-                target_dir.mkdir(parents=True, exist_ok=True)
-                _move_job_files(source, _make_unique_path(target_dir / source.name), deadline)
-
-
-def _move_job_files(source: Path, destination: Path, deadline: float) -> None:
-    """Raises OSError, and then leaves ``source`` whole."""
-    with suppress(OSError):
-        source.rename(destination)
-        return
-    size, is_complete = measure_directories([str(source)], deadline)
-    if is_complete and size + MIN_FREE_DISK_BYTES <= get_disk_space(str(destination.parent))[0]:
-        _move_directory(source, destination, _make_copier(deadline, is_durable=True))
-
-
 def _remove_all_but_job_files(session_dir: Path, job_places: Collection[Path], temp_dir: Path) -> None:
     """Delete a session except for ``job_places``, and give the rest its name as saved files in ``temp_dir``.
 
@@ -186,7 +159,7 @@ def _remove_all_but_job_files(session_dir: Path, job_places: Collection[Path], t
     if not job_places:
         _remove_session_directory(session_dir)
         return
-    mount_points = _list_mount_points()
+    mount_points = list_mount_points()
     ancestors = {parent for place in job_places for parent in place.parents if parent.is_relative_to(session_dir)}
     with suppress(OSError):
         session_dir.chmod(stat.S_IRWXU)
@@ -198,11 +171,11 @@ def _remove_all_but_job_files(session_dir: Path, job_places: Collection[Path], t
                     path.unlink()
         # A move to another disk would empty a file system that a job has mounted here.
         if not any(Path(mount_point).is_relative_to(session_dir) for mount_point in mount_points):
-            destination = _make_unique_path(temp_dir / f"{JOB_FILES_PREFIX}{session_dir.name}")
-            _move_job_files(session_dir, destination, time.monotonic() + LOG_MOVE_TIMEOUT_SECONDS)
+            destination = temp_dir / f"{JOB_FILES_PREFIX}{session_dir.name}"
+            move_job_files(session_dir, destination, time.monotonic() + LOG_MOVE_TIMEOUT_SECONDS)
 
 
-def _list_mount_points() -> set[str]:
+def list_mount_points() -> set[str]:
     paths = (os.fsdecode(line.split(b" ")[1]) for line in PROC_MOUNTS_PATH.read_bytes().splitlines())
     return {re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), path) for path in paths}
 
@@ -218,7 +191,7 @@ def save_logs(temp_dir: str, log_dir: str, max_saved_sessions: int, limits: LogL
     The logs of the newest ``max_saved_sessions`` sessions are retained. ``limits`` caps their age and total size. Logs
     that cannot be moved within ``timeout`` seconds, or while another process is moving them, stay until the next call.
     """
-    with _try_lock_directory(temp_dir) as is_free:
+    with try_lock_directory(temp_dir) as is_free:
         if not is_free:
             return
         if limits:  # Prune first, because moving the logs could fill the disk of log_dir.
@@ -242,22 +215,6 @@ def _should_save_logs_later(temp_dir: str, log_dir: str, max_saved_sessions: int
     return any(islice(files, MAX_LOGS_SAVED_BY_REPAIR, None))
 
 
-@contextmanager
-def _try_lock_directory(directory: str) -> Iterator[bool]:
-    """Lock a directory, and yield False if another process has locked it. One that cannot be locked counts as free."""
-    descriptor, is_free = None, True
-    try:
-        descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError as error:
-        is_free = not isinstance(error, BlockingIOError)
-    try:
-        yield is_free
-    finally:
-        if descriptor is not None:
-            os.close(descriptor)
-
-
 def _remove_ray_discovery_files(directory: Path) -> None:
     for name in (LATEST_SESSION_LINK, "ray_current_cluster", "prom_metrics_service_discovery.json"):
         leftover = directory / name
@@ -275,7 +232,7 @@ def _detach_from_shared_session(link: Path, session_dir: Path, should_save_logs:
     session_exists = _is_owned_directory(session_dir)
     if session_exists and should_save_logs:
         with suppress(OSError):
-            saved_log_dir = _make_unique_path(link.with_name(f"{UNARCHIVED_LOG_DIR_PREFIX}{link.name}"))
+            saved_log_dir = make_unique_path(link.with_name(f"{UNARCHIVED_LOG_DIR_PREFIX}{link.name}"))
             shutil.copytree(session_dir / "logs", saved_log_dir, symlinks=True, copy_function=_link_or_copy)
     try:
         link.unlink()
@@ -293,7 +250,7 @@ def _detach_from_shared_session(link: Path, session_dir: Path, should_save_logs:
         session_dir.name in live_session_names or (session_dir / "logs" / "gcs_server.out").exists()
     ):  # left to the head to remove
         return False
-    job_places = isolate_job_files(session_dir.resolve(), _list_mount_points())
+    job_places = isolate_job_files(session_dir.resolve(), list_mount_points())
     _remove_all_but_job_files(session_dir.resolve(), job_places, link.parent)
     if not (session_dir.parent / LATEST_SESSION_LINK).exists():
         _remove_ray_discovery_files(session_dir.parent)
@@ -359,11 +316,8 @@ def _move_directory(source: Path, destination: Path, copy_file: Callable[[str, s
         source.rename(source.with_name(f"undeletable-{source.name}"))
 
 
-def _make_copier(deadline: float, *, is_durable: bool = False) -> Callable[[str, str], None]:
-    """Return a function that copies a file, and raises TimeoutError after ``deadline``.
-
-    With ``is_durable``, the copy is on the disk when the function returns.
-    """
+def _make_copier(deadline: float) -> Callable[[str, str], None]:
+    """Return a function that copies a file, and raises TimeoutError after ``deadline``."""
 
     def check_deadline() -> None:
         if time.monotonic() >= deadline:
@@ -377,11 +331,6 @@ def _make_copier(deadline: float, *, is_durable: bool = False) -> Callable[[str,
             while chunk := file.read(COPY_CHUNK_BYTES):
                 check_deadline()
                 target_file.write(chunk)
-                if is_durable and not target_file.tell() % SYNC_INTERVAL_BYTES:  # one late sync could miss the deadline
-                    os.fsync(target_file.fileno())
-            if is_durable:
-                target_file.flush()
-                os.fsync(target_file.fileno())
         shutil.copystat(source, target)
 
     return copy_with_deadline
@@ -397,18 +346,8 @@ def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int, timeout
     for unarchived_log_dir in list_unarchived_log_dirs(temp_dir):
         with suppress(OSError):
             log_dir.mkdir(parents=True, exist_ok=True)
-            destination = _make_unique_path(log_dir / unarchived_log_dir.name.removeprefix(UNARCHIVED_LOG_DIR_PREFIX))
+            destination = make_unique_path(log_dir / unarchived_log_dir.name.removeprefix(UNARCHIVED_LOG_DIR_PREFIX))
             _move_directory(unarchived_log_dir, destination, copy_file)
     for saved_log_dirs in (list_session_directories(str(log_dir)), list_unarchived_log_dirs(temp_dir)):
         for old_log_dir in saved_log_dirs[: max(0, len(saved_log_dirs) - max_saved_sessions)]:
             shutil.rmtree(old_log_dir, ignore_errors=True)
-
-
-def _make_unique_path(path: Path) -> Path:
-    """Return ``path``, with a numeric suffix added if the name is already taken.
-
-    Names can collide because a recovered head reuses the name of a session whose logs were already saved.
-    """
-    suffixes = (sibling.name.removeprefix(path.name).lstrip("_") for sibling in path.parent.glob(f"{path.name}*"))
-    numbers = [int(suffix or 0) for suffix in suffixes if not suffix or suffix.isdecimal()]  # not a user's ".tar"
-    return path.with_name(f"{path.name}_{max(numbers) + 1:03}") if numbers else path

@@ -13,8 +13,10 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.log_files.running_logs import prune_running_logs
 from sage_cluster.on_node.session.authentication import read_stored_token
+from sage_cluster.on_node.session.early_copies import keep_files_of_idle_uploads
+from sage_cluster.on_node.session.kept_files import save_job_files
 from sage_cluster.on_node.session.run_record import record_run, select_parts
-from sage_cluster.on_node.session.session_files import list_unarchived_log_dirs, save_job_files, save_logs
+from sage_cluster.on_node.session.session_files import list_unarchived_log_dirs, save_logs
 from sage_cluster.on_node.session.sessions import find_session_processes
 from sage_cluster.on_node.system.processes import is_alive
 from sage_cluster.on_node.watching.conditions import get_used_percent
@@ -29,6 +31,7 @@ if TYPE_CHECKING:
 CHECK_INTERVAL_SECONDS = 2.0
 PRUNE_INTERVAL_SECONDS = 5.0
 JOBS_API_INTERVAL_SECONDS = 10.0
+JOB_FILES_INTERVAL_SECONDS = 30.0
 IDLE_TO_CPU_RATIO = 150
 """The minimum pause after a task, as a multiple of the CPU time that it took."""
 MAX_IDLE_SECONDS = 300.0
@@ -59,6 +62,7 @@ class Housekeeper:
             (self.check_jobs_api, JOBS_API_INTERVAL_SECONDS),
             (self.measure_disks, CHECK_INTERVAL_SECONDS),
             (self.prune_logs, PRUNE_INTERVAL_SECONDS),
+            (self.keep_files_of_finished_jobs, JOB_FILES_INTERVAL_SECONDS),
         ):
             threading.Thread(target=_repeat, args=(task, interval_seconds), daemon=True).start()
 
@@ -119,6 +123,11 @@ class Housekeeper:
                 directory_by_device.setdefault(os.stat(directory).st_dev, directory)
         directories = list(directory_by_device.values())[:MAX_REPORTED_DISKS]
         self.used_percent_by_directory = {directory: get_used_percent(directory) for directory in directories}
+
+    def keep_files_of_finished_jobs(self) -> None:
+        spec, raylet = self._get_watched()
+        if raylet:
+            keep_files_of_idle_uploads(spec, LOG_MOVE_TIMEOUT_SECONDS)
 
     def prune_logs(self) -> None:
         """Prune the running Ray's logs, and save the logs and jobs' files that are still in ``temp_dir``."""

@@ -120,6 +120,12 @@ def test_output_after_a_byte_that_ray_cannot_decode_is_printed(ray):
     assert (result.exit_code, result.stdout) == (0, "1\n\ufffd\n2\n")
 
 
+@pytest.mark.parametrize("line", ["ValueError: Failed to merge the Job's runtime env {}", "KeyError: 1"])
+def test_a_script_with_its_own_working_dir_is_told_the_option(ray, line):
+    ray.streams = [([line], "FAILED", "closed")]
+    assert ("--no-upload" in call(*SUBMIT).stderr) == ("merge" in line)
+
+
 def test_stopping_a_pending_job_says_why_it_waits(ray):
     ray.state = "PENDING"
     result = call("job", "stop", "train")

@@ -35,6 +35,9 @@ class Client:
     def upload_archive(self, archive):
         return f"gcs://{','.join(zipfile.ZipFile(io.BytesIO(archive.data)).namelist()[:-1])}"
 
+    def keep_job_files(self, _):
+        return []
+
     def submit_job(self, request):
         self.environment, self.arguments = request["runtime_env"], request
 

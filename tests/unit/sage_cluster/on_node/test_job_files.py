@@ -6,6 +6,7 @@ import asyncio
 import errno
 import logging
 import os
+import shutil
 import time
 import zipfile
 from datetime import UTC, datetime, timedelta
@@ -17,10 +18,11 @@ import pytest
 from sage_cluster.cli.console import print_result
 from sage_cluster.model import NodeResult, OperationResult
 from sage_cluster.on_node.declared_work.work_paths import PACKAGE_URI_PREFIX
-from sage_cluster.on_node.session import saved_job_files, session_files
+from sage_cluster.on_node.session import early_copies, equal_files, file_move, saved_job_files, session_files
 from sage_cluster.on_node.session.job_output import isolate_job_files
+from sage_cluster.on_node.session.kept_files import save_job_files
 from sage_cluster.on_node.session.saved_job_files import report_job_files
-from sage_cluster.on_node.session.session_files import create_session_symlinks, remove_sessions, save_job_files
+from sage_cluster.on_node.session.session_files import create_session_symlinks, remove_sessions
 from sage_cluster.on_node.session.stop import plan_stop, stop
 from sage_cluster.on_node.starting.start import build_ray_environ
 from tests.support.sessions import SESSION, make_session
@@ -175,11 +177,12 @@ def test_in_doubt_the_upload_is_kept_too(temp_dir, log_dir, doubt):
 
 def test_no_limit_on_logs_prunes_them_and_a_reused_name_replaces_none(temp_dir, log_dir):
     write(log_dir, {f"{SAVED}.tar": ""})
-    for _ in range(2):
-        run_job(temp_dir)
+    versions = [{**KEPT, f"{PACKAGE}/state.txt": text} for text in ("one", "two")]
+    for files in versions:
+        run_job(temp_dir, files)
         remove_sessions(str(temp_dir), str(log_dir), 0, {"max_bytes": 1, "max_days": 1e-9})
     (log_dir / f"{SAVED}.tar").unlink()
-    assert [read(path) for path in log_dir.iterdir()] == [KEPT, KEPT]
+    assert [read(path) for path in sorted(log_dir.iterdir())] == versions
     assert report_job_files(str(temp_dir), str(log_dir)) == {
         "job_files": [{"path": f"{log_dir}/job_files_*", "bytes": 44, "is_complete": True}]
     }
@@ -193,7 +196,7 @@ def test_files_that_cannot_be_moved_wait_in_temp_dir(temp_dir, log_dir, monkeypa
         if obstacle == "slow":
             patch.setattr(session_files, "LOG_MOVE_TIMEOUT_SECONDS", 0.0)
         elif obstacle == "full":
-            patch.setattr(session_files, "get_disk_space", lambda _: (10, 10**9))
+            patch.setattr(file_move, "get_disk_space", lambda _: (10, 10**9))
         elif obstacle == "write error":
             patch.setattr(os, "fsync", fail)
         target = "" if obstacle == "no log_dir" else str(log_dir)
@@ -267,3 +270,83 @@ def test_a_package_that_ray_itself_unpacked_is_recognized(tmp_path, temp_dir, lo
 def test_of_declared_work_only_the_written_files_stay(temp_dir):
     session = run_job(temp_dir, {f"{PACKAGE}/result": "42"}, scheme=PACKAGE_URI_PREFIX.partition(":")[0])
     assert [read(place) for place in isolate_job_files(session, ())] == [{"result": "42"}]
+
+
+LARGE = "1" * equal_files.MIN_SINGLE_FILE_BYTES
+
+
+def save_run(temp_dir, log_dir, **files):
+    run_job(temp_dir, {f"{PACKAGE}/{name}": text for name, text in files.items()})
+    remove_sessions(str(temp_dir), str(log_dir), 0)
+    return [read(path / PACKAGE) for path in sorted(log_dir.iterdir())]
+
+
+def test_the_same_download_at_each_start_is_kept_once(temp_dir, log_dir):
+    assert [save_run(temp_dir, log_dir, rows=LARGE) for _ in range(3)] == [[{"rows": LARGE}]] * 3
+
+
+def test_a_checkpoint_that_differs_is_kept_and_a_note_names_the_equal_bytes(temp_dir, log_dir):
+    other = f"{LARGE[1:]}2"
+    save_run(temp_dir, log_dir, rows=LARGE, weights=LARGE, options="a")
+    older, newer = save_run(temp_dir, log_dir, rows=LARGE, weights=other, options="a")
+    assert newer == {"rows": LARGE, "weights": other, "options": "a"}
+    assert Path(older.pop("rows.equal-to.txt").strip()).read_text() == LARGE
+    assert older == {"weights": LARGE, "options": "a"}
+
+
+@pytest.mark.usefixtures("two_disks")
+def test_a_move_between_disks_goes_on_where_it_stopped(temp_dir, log_dir, monkeypatch):
+    files = {"large": "12" * 2**21, **{f"small/{number}": str(number) for number in range(20)}}
+    write(temp_dir / SAVED, files)
+    ticks = iter(range(10**6))
+    monkeypatch.setattr(time, "monotonic", lambda: next(ticks))
+    for _ in range(30):
+        save_job_files(str(temp_dir), str(log_dir), 3)
+    assert (list(temp_dir.iterdir()), [read(path) for path in log_dir.iterdir()]) == ([], [files])
+
+
+@pytest.mark.usefixtures("two_disks")
+def test_links_and_holes_do_not_grow_and_an_unreadable_file_holds_back_no_other(temp_dir, log_dir, monkeypatch):
+    source, moved = temp_dir / SAVED, log_dir / SAVED
+    write(source, {"first": "bytes", "sparse": "x", "locked": "no"})
+    os.link(source / "first", source / "second")
+    (source / "link").symlink_to("first")
+    os.truncate(source / "sparse", 50 * 2**20)
+    copy = file_move.copy_file
+    monkeypatch.setattr(
+        file_move, "copy_file", lambda path, *rest: fail() if "locked" in path[-6:] else copy(path, *rest)
+    )
+    save_job_files(str(temp_dir), str(log_dir), 60)
+    assert read(source) == {"locked": "no"}
+    assert ((moved / "first").samefile(moved / "second"), str((moved / "link").readlink())) == (True, "first")
+    sparse = (moved / "sparse").stat()
+    assert (sparse.st_size, sparse.st_blocks * 512 <= 2 * 2**20) == (50 * 2**20, True)
+
+
+@pytest.fixture
+def node(temp_dir, log_dir, monkeypatch):
+    monkeypatch.setattr(early_copies, "EMPTIED_DIRECTORIES", (f"{temp_dir}/",))
+    return {"temp_dir": str(temp_dir), "log_dir": str(log_dir), "package": Path(PACKAGE).name, "timeout": 60}
+
+
+@pytest.mark.parametrize("is_one_disk", [True, False])
+def test_a_finished_jobs_files_outlive_a_boot_and_stay_for_the_next_job(temp_dir, node, monkeypatch, is_one_disk):
+    session = run_job(temp_dir, {f"{PACKAGE}/model.bin": "weights"})
+    if not is_one_disk:
+        monkeypatch.setattr(os, "link", fail)
+    (place,) = early_copies.keep_files_of_job(node)["job_files"]
+    assert (session / PACKAGE / "model.bin").read_text() == "weights"
+    shutil.rmtree(temp_dir)
+    assert read(Path(place["path"])) == {"model.bin": "weights"}
+
+
+def test_early_copies_are_not_kept_twice_and_a_running_jobs_files_are_left(temp_dir, log_dir, node, monkeypatch):
+    session = run_job(temp_dir, {f"{PACKAGE}/model.bin": "weights"})
+    with monkeypatch.context() as patch:
+        patch.chdir(session / PACKAGE)
+        early_copies.keep_files_of_idle_uploads(node, 60)
+        assert not log_dir.exists()
+    early_copies.keep_files_of_idle_uploads(node, 60)
+    assert read(log_dir / SAVED / PACKAGE) == {"model.bin": "weights"}
+    remove_sessions(str(temp_dir), str(log_dir), 0)
+    assert [read(path / PACKAGE) for path in log_dir.iterdir()] == [{"model.bin": "weights"}]
