@@ -179,11 +179,12 @@ Old Head Is Stopped If It Comes Back After Being Replaced
     And Inject Fault    unplugged    head
     When Command Should Exit With    0    --wait 60 head move worker-2    head may still run its jobs
     Then The Active Workers Should Be    worker-1
-    And Number Of Running Job Instances Should Be    worker-2    1
-    And Job Run Count Should Be    once    worker-2    0
+    And Number Of Running Job Instances Should Be    worker-2    0
     And The Colleague's Command Should Fail    start    moved the head of this cluster to worker-2
     When Heal Every Fault
     Then Wait Until Keyword Succeeds    1 minute    1 s    Node Should Be Clean    head
+    And Wait Until Keyword Succeeds    1 minute    1 s    Number Of Running Job Instances Should Be    worker-2    1
+    And Job Run Count Should Be    once    worker-2    0
     [Teardown]    Run Keywords    Heal Every Fault
     ...    AND    Command Should Exit With    0    --wait 60 head move head
     ...    AND    Clean Up After The Team Test

@@ -141,7 +141,7 @@ class HeadMove:
             [copy_node_for_new_cluster(node, self._target.host) for node in nodes_to_stop], force=True
         )
         self._is_old_head_stopped = any(result.success and result.name == old_head.name for result in stop_results)
-        self._coordinator.check_lease_held()
+        self._coordinator.publish_shared_config()  # the answers name the jobs that have succeeded until the stop
         config_changes: dict[SettingKey, object] = {
             (WORKER_ENTRY_SECTION, self._target.host): None,
             ("head", "bind_host"): None,
@@ -179,7 +179,10 @@ class HeadMove:
         new_intent = coordinator.intent
         self._context.membership.record_remote_starts_and_stops(new_intent.wanted_node_names, lambda _: True)
         if new_intent.value(self._former_head_key):
-            self.warnings.append(f"{self._old_head.name} may still run its jobs; it is stopped when it answers again")
+            self.warnings.append(
+                f"{self._old_head.name} may still run its jobs, so the declared ones wait until it answers and is "
+                f"stopped; if it is off for good: sage-cluster scale remove {self._old_head.name}"
+            )
         if old_intent.value(SUPERVISOR_CONFIG_DIGEST_KEY):
             self.warnings.append(
                 "the supervisor was installed on the old head: sage-cluster supervisor install --on head"

@@ -4,7 +4,7 @@ commands:
   stop: sage-cluster --config {{ config }} stop
   restart: sage-cluster --config {{ config }} restart
   add: sage-cluster --config {{ config }} scale add {{ nodes }}
-  remove: sage-cluster --config {{ config }} scale remove {{ nodes }}
+  remove: sage-cluster --config {{ config }} scale remove --yes {{ nodes }}
   start head: sage-cluster --config {{ config }} head start
   stop head: sage-cluster --config {{ config }} head stop
   start workers: sage-cluster --config {{ config }} worker start {{ nodes }}

@@ -21,7 +21,7 @@ A Rolling Restart Should Warn Of Interrupted Work On
     [Arguments]    ${node}
     # A slow lab lengthens the timeout.
     ${timeout}=    Get Setting    cluster.drain_timeout
-    Command Should Exit With    0    worker restart --rolling ${node}
+    Command Should Exit With    0    worker restart --rolling --yes ${node}
     ...    ${node}: still in use after ${{ format($timeout, "g") }} s
 
 Create Archived Logs Of Many Old Sessions On Node

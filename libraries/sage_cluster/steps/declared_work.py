@@ -14,7 +14,7 @@ from sage_cluster.config.definition import JOB_AND_SERVE_SECTIONS, extract_jobs_
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import WORK_DIGEST_KEY
+from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, WORK_DIGEST_KEY
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.errors import ConfigError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
@@ -22,6 +22,7 @@ from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.declared_work.job_retries import record_and_retry_failed_jobs
 from sage_cluster.on_node.declared_work.work import (
     FALLBACK_WORK_ENV_KEY,
+    HELD_STATE,
     MAX_PROBATION_FACTOR,
     WORK_CONFIG_FILE_NAME,
     apply_work,
@@ -223,6 +224,7 @@ class DeclaredWork:
             "env": workloads_json_by_env_key,
             "timeout": timeout,
             "restores": is_restore,
+            "holds_jobs": bool(self._coordinator.intent.values_with_prefix(FORMER_HEAD_KEY_PREFIX)),
             "probation": probation_seconds,
             "pin": [*ReleaseTracker(self._context, config).record.pin.paths],
         }
@@ -246,7 +248,7 @@ def _serialise_without_retry_limits(workloads: dict[str, Any] | None) -> str:
 
 def _to_node_result(status: WorkStatus, elapsed_seconds: float) -> NodeResult:
     name = f"{status.kind} {status.name}"
-    if status.is_well:
+    if status.is_well or status.state == HELD_STATE:
         return NodeResult(name, True, status.state.lower(), elapsed_seconds)
     error = NodeError(
         f"Ray calls it {status.state}: {status.message or 'no reason given'}",

@@ -6,10 +6,17 @@ from contextlib import suppress
 
 from sage_cluster.config.workers import make_worker
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, NEW_HEAD_HOST_KEY
+from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, NEW_HEAD_HOST_KEY, WORK_DIGEST_KEY
+from sage_cluster.coordination.witnesses import merge_record_entries
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.nodes.spec import RayNode, get_head_node_at_address
-from sage_cluster.on_node.cluster_record.intent import CLUSTER_STOP_KEY, INTENT_STOPPED, pack_entries
+from sage_cluster.on_node.cluster_record.intent import (
+    CLUSTER_STOP_KEY,
+    FINISHED_JOB_KEY_PREFIX,
+    INTENT_STOPPED,
+    pack_entries,
+)
+from sage_cluster.steps.declared_work import DeclaredWork
 
 
 class FormerHeadTracker:
@@ -54,6 +61,7 @@ class FormerHeadTracker:
     def forget_head(self, host: str) -> None:
         """Stop tracking a former head that is permanently gone. The caller must hold the cluster's lock."""
         self._coordinator.record_intent({f"{FORMER_HEAD_KEY_PREFIX}{host}": ""})
+        self._release_jobs()
 
     def stop_head(self, head: RayNode) -> None:
         """Stop Ray on a machine that used to be the head. The caller must hold the cluster's lock.
@@ -75,5 +83,18 @@ class FormerHeadTracker:
         is_worker_now = raylet and raylet["gcs_address"].rpartition(":")[0].strip("[]") != raylet["address"]
         if probe_result["processes"] and not is_worker_now:
             self._nodes.stop(head, grace_seconds=0.0)
-        self._coordinator.record_intent({former_head_key: ""})
+        record = self._nodes.sync_shared_state(head, pack_entries({}), None, config.cluster.answer_timeout)
+        finished_jobs = [key for key in merge_record_entries([record]) if key.startswith(FINISHED_JOB_KEY_PREFIX)]
+        self._coordinator.record_intent({former_head_key: "", **dict.fromkeys(finished_jobs, "yes")})
         self._context.journal.record("former head stopped", node=head.name)
+        self._release_jobs()
+
+    def _release_jobs(self) -> None:
+        """Start the declared jobs that have waited for the former heads, unless they have succeeded there."""
+        intent, head_name = self._coordinator.intent, self._context.config.load().head.host
+        if intent.value(WORK_DIGEST_KEY) and head_name in intent.wanted_node_names and not self.list_heads_to_stop():
+            self._coordinator.publish_shared_config()  # the head learns which jobs have succeeded
+            try:
+                DeclaredWork(self._context).restore_workloads()
+            except (NodeError, SshError) as error:
+                self._context.operations.warn(head_name, f"the declared jobs wait for the next start: {error.what}")

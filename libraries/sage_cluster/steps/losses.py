@@ -67,6 +67,20 @@ def find_losses(context: ClusterContext, nodes: Collection[str], *, is_rolling: 
     return {node: f"its stop ends {text}" for node, text in losses.items() if text}
 
 
+def find_final_losses(context: ClusterContext, nodes: Collection[str]) -> dict[str, str]:
+    """Return the jobs and the actors without restarts on each of these workers, which nothing would bring back.
+
+    Raises NodeError or SshError if the head cannot be asked. No worker can be drained then.
+    """
+    head = get_head_node(context.config.load())
+    spec: SpecWithTimeout = {**head.spec, "env": {}, "timeout": head.spec["answer_timeout"]}
+    answer = context.nodes.call(head, list_hosted_work, spec, 4 * spec["timeout"])
+    if problem := answer.get("problem"):
+        return {next(iter(nodes)): f"unknown work ({problem})"}
+    work = [each for each in answer["work"] if each["kind"] != "replica"]
+    return {node: losses for node in nodes if (losses := describe_losses(work, node, nodes))}
+
+
 def warn_of_losses(context: ClusterContext, nodes: Collection[str]) -> None:
     """Add what the stop of these nodes ends to the running operation's result. A repair asks nothing."""
     if not context.coordinator.is_repairing:
@@ -80,15 +94,18 @@ def describe_drain(context: ClusterContext, node: str, before: Sequence[HostedWo
     Serve normally ends its replicas before the drain's deadline, and its proxy keeps the node in use until then.
     """
     own = [each for each in before if each["node"] == node]
-    replicas = [each for each in own if each["kind"] == "replica"]
-    if is_drained and not replicas:
+    ended_kinds = ("replica", "job") if is_drained else ("replica",)
+    ended = [each for each in own if each["kind"] in ended_kinds]
+    if is_drained and not ended:
         return []
     answer = query_hosted_work(context)
     is_known = "problem" not in answer
     work = (
-        [each for each in answer["work"] if (each["kind"], each["node"]) != ("replica", node)] if is_known else before
+        [each for each in answer["work"] if each["node"] != node or each["kind"] not in ended_kinds]
+        if is_known
+        else before
     )
-    losses = describe_losses([*work, *replicas] if is_known else work, node, [node])
+    losses = describe_losses([*work, *ended] if is_known else work, node, [node])
     if is_drained:
         return [f"its stop ends {losses}"] if losses else []
     if serving := sorted(

@@ -14,10 +14,11 @@ class ApplyWorkSpec(SpecWithTimeout):
 
     If ``restores`` is true and the head has a saved configuration, the head runs the saved one instead. A running job
     counts as started only once it has used Ray for ``probation`` seconds. ``pin`` has the paths of the applications'
-    release, if they are pinned to one.
+    release, if they are pinned to one. With ``holds_jobs``, no job is submitted.
     """
 
     restores: bool
+    holds_jobs: NotRequired[bool]
     probation: NotRequired[float]
     pin: NotRequired[list[str]]
 

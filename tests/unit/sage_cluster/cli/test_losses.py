@@ -82,7 +82,12 @@ def test_a_replica_that_outlasts_the_drain_is_named(cluster, nodes, command):
 @pytest.mark.parametrize("command", ["restart --rolling", "worker restart --rolling a"])
 @pytest.mark.parametrize(
     ("work", "is_terminal", "options", "asks"),
-    [(LOST, True, [], True), (LOST, True, ["--yes"], False), (LOST, False, [], False), (HARMLESS, True, [], False)],
+    [
+        (LOST, True, [], True),
+        (LOST, True, ["--yes"], False),
+        (LOST, False, ["--yes"], False),
+        (HARMLESS, True, [], False),
+    ],
 )
 def test_a_roll_asks_at_a_terminal_before_it_ends_work(
     cluster, nodes, monkeypatch, command, work, is_terminal, options, asks
@@ -95,6 +100,31 @@ def test_a_roll_asks_at_a_terminal_before_it_ends_work(
     result = CliRunner().invoke(main, ["--config", str(cluster.config.path), *command.split(), *options], input="n\n")
     assert ("[y/N]" in result.output, "stop a" in nodes.did) == (asks, not asks), result.output
     assert not asks or NAMES in result.output.partition("[y/N]")[0]
+
+
+@pytest.mark.parametrize("command", ["restart --rolling", "worker restart --rolling a", "scale remove a"])
+@pytest.mark.parametrize(
+    ("work", "is_refused"),
+    [(LOST, True), ([*HARMLESS, ("restartable", "Cache", "a"), ("job", "other", "head")], False)],
+)
+def test_without_a_terminal_only_work_that_would_end_for_good_is_refused(cluster, nodes, command, work, is_refused):
+    host(nodes, work)
+    result = CliRunner().invoke(main, ["--config", str(cluster.config.path), *command.split()])
+    assert (result.exit_code, "stop a" in nodes.did) == (int(is_refused), not is_refused), result.output
+    assert ("the job train-1, 2 actors Counter" in result.output) == is_refused
+
+
+@pytest.mark.parametrize("finishes", [False, True])
+def test_a_drain_names_a_script_that_it_ends_and_none_that_finished(cluster, nodes, monkeypatch, finishes):
+    host(nodes, [("job", "01000000", "a")])
+    has_exited = iter([False, False, True] if finishes else [False, True])
+
+    def wait(*_):
+        host(nodes, [])  # Ray lists the job as finished in both cases
+        return next(has_exited)
+
+    monkeypatch.setattr(RayNodes, "wait_for_raylet_exit", wait)
+    assert ("01000000" in str(cluster.workers.stop_workers(names=["a"], drain=True).warnings)) != finishes
 
 
 def test_a_drain_names_the_actors_that_ray_restarts(cluster, nodes):
