@@ -99,7 +99,9 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> SshRoute:
         proxy_command=_build_proxy_command(options, percent_tokens),
         proxy_passes_descriptor=options.get("proxyusefdpass") == "yes" and "proxycommand" in options,
         certificate_files=_expand_paths(options.get("certificatefile", "none").split("\n"), percent_tokens),
-        revoked_host_keys=_expand_paths([options.get("revokedhostkeys", "none")], percent_tokens),
+        revoked_host_keys=_expand_paths(
+            PATH_LIST_SEPARATOR_PATTERN.split(options.get("revokedhostkeys", "none")), percent_tokens
+        ),
         accepts_new_host_key=settings.host_keys == "accept-new"
         if "host_keys" in explicitly_set_fields
         else options.get("stricthostkeychecking") in {"accept-new", "false"},
@@ -215,7 +217,9 @@ def _build_proxy_command(options: Mapping[str, str], percent_tokens: Mapping[str
     command = options.get("proxycommand", "none")
     if command != "none":
         return _expand_tokens(command, percent_tokens)
-    *earlier_hops, last_hop = options.get("proxyjump", "none").replace("ssh://", "").split(",")
+    *earlier_hops, last_hop = (
+        _expand_tokens(options.get("proxyjump", "none"), percent_tokens).replace("ssh://", "").split(",")
+    )
     if last_hop == "none":
         return ""
     hop_match = re.fullmatch(r"(?:(?P<user>.+)@)?(?P<host>\[[^\]]+\]|[^:]+)(?::(?P<port>\d+))?", last_hop)

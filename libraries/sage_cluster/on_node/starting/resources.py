@@ -97,7 +97,8 @@ def _get_gpu_warning(spec: StartSpec) -> str:
     is_gpu_count_reliable = nvidia_device_count or not any(
         os.path.exists(f"{DEVICE_DIR}/{name}") for name in ("kfd", "dxg", "dri/renderD128")
     )
-    if num_gpus <= nvidia_device_count or not is_gpu_count_reliable:
+    has_mig = "MIG-" in {**os.environ, **spec.get("env", {})}.get("CUDA_VISIBLE_DEVICES", "")
+    if num_gpus <= nvidia_device_count or not is_gpu_count_reliable or (has_mig and nvidia_device_count):
         return ""
     return (
         f"num_gpus is {num_gpus}, but this node has {nvidia_device_count} GPU devices, "

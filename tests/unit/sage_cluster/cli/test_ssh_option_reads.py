@@ -31,3 +31,8 @@ def test_outside_a_command_an_edit_is_noticed(hosts):
     for _ in range(2):
         client_config.resolve_route("node", 22, SshConfig())
     assert hosts == ["node", "node"]
+
+
+def test_a_jump_host_may_name_the_user_of_the_login(monkeypatch):
+    monkeypatch.setattr(client_config, "_read_effective_ssh_options", lambda _: {"proxyjump": "%r@gate", "user": "ann"})
+    assert " -l ann " in client_config.resolve_route("node", 22, SshConfig()).proxy_command

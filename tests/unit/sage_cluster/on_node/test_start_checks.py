@@ -46,6 +46,7 @@ def machine(tmp_path, monkeypatch):
     [
         ({"user/cpu.max": "max 100"}, {"num_cpus": 16}, ""),
         ({"cpu.max": "200 100"}, {}, ""),
+        ({"nvidia0": ""}, {"num_gpus": 7, "env": {"CUDA_VISIBLE_DEVICES": "MIG-1,MIG-2"}}, ""),
         ({"cpu.max": "50 100"}, {}, "rounds down to 0"),
         ({"cpu.max": "50 100"}, {"num_cpus": 1}, ""),
         ({"user/cpu.max": "200 100"}, {}, "set num_cpus to 2"),
