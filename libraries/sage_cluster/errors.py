@@ -122,6 +122,10 @@ class RefusedError(NodeError):
     """An operation failed its initial checks and changed nothing, so interrupted operations stay unfinished."""
 
 
+class OtherClusterError(RefusedError):
+    """A node runs another cluster of the same head, from which this configuration cannot be told apart."""
+
+
 class ClusterBusyError(SageError):
     """Another operation is running on this cluster."""
 

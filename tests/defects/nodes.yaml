@@ -59,8 +59,8 @@
   subtle: true
 - name: a drained worker gets the time of a stop for its work, not that of a drain
   file: steps/worker_steps.py
-  find: "is_drained = self._nodes.wait_for_raylet_exit(node, timeout)"
-  put: "is_drained = self._nodes.wait_for_raylet_exit(node, config.cluster.stop_timeout)"
+  find: "deadline, finished = Deadline(timeout)"
+  put: "deadline, finished = Deadline(self._context.config.load().cluster.stop_timeout)"
   harm: Tasks that had been promised minutes to end are killed after seconds.
   caught_by: scaling / Busy Worker Finishes Its Work Before It Leaves
   subtle: true
@@ -148,8 +148,8 @@
   subtle: true
 - name: drained work has half a minute, whatever is configured
   file: steps/worker_steps.py
-  find: "        timeout = config.cluster.drain_timeout\n        work = "
-  put: "        timeout = 30.0\n        work = "
+  find: "        timeout = self._context.config.load().cluster.drain_timeout\n"
+  put: "        timeout = 30.0\n"
   harm: Work that was given an hour to end is killed, and an idle daemon on a worker holds up every removal.
   caught_by: scaling / Busy Worker Is Removed After The Drain Timeout
   subtle: true

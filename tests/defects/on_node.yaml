@@ -1,8 +1,8 @@
 # What runs on a node: start, stop, and what Ray says there.
 - name: old sessions stay
   file: on_node/starting/start.py
-  find: "    cleanup_notes += remove_sessions(temp_dir, spec[\"log_dir\"], spec[\"keep_logs\"], limits, is_repair=is_repair)"
-  put: ""
+  find: "remove_sessions(temp_dir, spec[\"log_dir\"], spec[\"keep_logs\"], limits, is_repair=is_repair)"
+  put: "[]"
   harm: The disk fills with the sessions of every crash.
   caught_by: lifecycle / Cluster Starts After All Its Processes Were Killed
   subtle: true

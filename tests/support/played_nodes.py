@@ -100,7 +100,7 @@ class Nodes:
         return [{"node_id": n, "node_name": n, "state": s, **more} for n, s in states.items() if n not in self.unseen]
 
     def raylet(self, name: str) -> dict[str, Any]:
-        return {"node_id": name, "session": "s", "address": "192.0.2.1", "ports": [1]}
+        return {"node_id": name, "session": "s", "address": "192.0.2.1", "gcs_address": "", "ports": [1]}
 
 
 def play_nodes(monkeypatch: pytest.MonkeyPatch) -> Nodes:

@@ -82,6 +82,7 @@ class Scenario:
             for name in self.shop.running():  # a raylet exits when it has lost its head
                 self.shop.crash(name)
         assert read_raylets(self.shop) == self.model.raylets, f"the nodes run {read_raylets(self.shop)}"
+        assert len({ray["gcs_address"] for ray in self.shop.raylets().values()}) <= 1, "the nodes disagree on the port"
         if environments := {ray["environment"] for ray in self.shop.raylets().values()}:
             (self.environment,) = environments
         assert self._can_spare(), "a version in use was deleted"
@@ -178,6 +179,13 @@ class Scenario:
         self.alices_cpus = self.rng.randint(1, 4)
         self.log.append(f"alice sets num_cpus to {self.alices_cpus}")
         self.alice.config.set("worker.num_cpus", self.alices_cpus)
+
+    @step(1)
+    def edit_place(self):
+        key, number = self.rng.choice(("worker.temp_dir", "head.head_port")), self.rng.randint(1, 3)
+        value = 6379 + number if key.endswith("port") else f"/disk{number}/ray"
+        self.log.append(f"alice sets {key} to {value}")
+        self.alice.config.set(key, value)
 
     @step(1)
     def edit_environment(self):

@@ -188,6 +188,9 @@ class SimulatedCluster:
         spec = self._deliver(node.target.host, spec)
         is_release = bool(spec.get("lease")) and not spec["lease"]["seconds"]
         with self._request(node.name, node.target.host, "release" if is_release else command.__name__) as state:
+            ray = state["ray"].get(node.name)
+            if ray and command.__name__ in ("start", "start_head", "stop") and "next_cluster" not in spec:
+                assert ray["temp_dir"] == main._insert_user(spec)["temp_dir"], f"{command.__name__} misses {node.name}"
             answer = main.handle_request(getattr(_Node(state, self.broken, self.failing), command.__name__), spec)
         return parse_answer(command, json.dumps(answer), node.name)
 
@@ -280,7 +283,8 @@ class _Node:
                 raise CannotError("Ray crashed")
             pythonpath = build_release_environ(spec["sage_home"], {}, spec.get("release")).get("PYTHONPATH", "")
             ids = {"node_id": uuid4().hex, "session": spec["session"] or uuid4().hex}
-            place = {"address": spec["name"], "gcs_address": f"{spec['cluster']}:1", "ports": []}
+            place = {"address": spec["name"], "gcs_address": f"{spec['cluster']}:{spec['head_port']}", "ports": []}
+            place["temp_dir"] = spec["temp_dir"]
             settings = {key: spec[key] for key in (*SETTINGS, "fingerprint")}
             self._rays[spec["name"]] = {
                 **ids,

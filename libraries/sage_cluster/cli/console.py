@@ -32,6 +32,7 @@ STATE_COLOURS = {
     NodeState.HUNG: "red",
     NodeState.INCOMPLETE: "yellow",
 }
+MAX_ADVICE_LINES = 3
 
 
 def format_outcome(*, success: bool, success_text: str = "ok") -> str:
@@ -67,9 +68,10 @@ def print_result(result: OperationResult, print_nodes: Callable[[OperationResult
     """Print the node table, the full error messages and the overall outcome."""
     if result.nodes:
         print_nodes(result)
-    for node in result.nodes:
-        if advice := node.details.get("driver_advice"):
-            click.echo(advice)
+    advice_by_node = {node.name: advice for node in result.nodes if (advice := node.details.get("driver_advice"))}
+    for advice in list(dict.fromkeys(advice_by_node.values()))[:MAX_ADVICE_LINES]:
+        names = [name for name, text in advice_by_node.items() if text == advice]
+        click.echo(advice if len(names) == len(result.nodes) else f"{', '.join(names)}: {advice}")
     _print_job_files({node.name: node.details.get("job_files", ()) for node in result.nodes})
     _print_warnings(result.warnings)
     if result.message:

@@ -15,6 +15,8 @@ The record has:
   intent in the same request.
 - The held settings: the token and keepalive of the running cluster, where the configuration differs. Every start and
   repair uses them until a full stop, so nodes never disagree.
+- The places: each started node's ``temp_dir``, and the head's ports. Status, repair and stop use them, so an edit takes
+  effect only after an operator's stop.
 - The stop mark: the version of the last stop, on each node. The node refuses an older start, so a stale controller
   cannot undo a stop.
 - Unfinished operations. An operation is listed in the intent before it changes a node, and is removed by the request

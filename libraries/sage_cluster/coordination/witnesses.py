@@ -15,7 +15,7 @@ from typing import Literal
 from sage_cli.waiting import Deadline
 from sage_cluster.config.schema import Config
 from sage_cluster.coordination.intent import VersionedEntry
-from sage_cluster.errors import SageError
+from sage_cluster.errors import OtherClusterError, SageError
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.on_node.cluster_record.intent import merge_entries, unpack_entries
 from sage_cluster.on_node.protocol import LeaseState, SharedStateRecord
@@ -25,6 +25,7 @@ from sage_cluster.waiting import SIGNAL_POLL_SECONDS
 WITNESS_WORKER_COUNT = 2
 GRACE_AFTER_MAJORITY_SECONDS = 0.3
 """Seconds to wait for the remaining witnesses once a majority has answered."""
+_Response = tuple[RayNode, SharedStateRecord | OtherClusterError | None]
 
 
 def get_witnesses(config: Config) -> list[RayNode]:
@@ -74,9 +75,9 @@ class WitnessClient:
         """Query the given nodes in parallel, and return their responses keyed by node name.
 
         Waits up to ``timeout`` for the nodes in ``names_to_wait_for``, which defaults to all nodes. Once a majority has
-        responded, the others get only a short grace period.
+        responded, the others get only a short grace period. Raises OtherClusterError.
         """
-        response_queue: queue.SimpleQueue[tuple[RayNode, SharedStateRecord | None]] = queue.SimpleQueue()
+        response_queue: queue.SimpleQueue[_Response] = queue.SimpleQueue()
         deadline = Deadline(timeout)
         for node in witnesses:
             thread_args = (node, self._witness_locks[node.name], send_request, deadline, response_queue)
@@ -89,6 +90,8 @@ class WitnessClient:
             except queue.Empty:
                 continue
             pending_names.discard(node.name)
+            if isinstance(record, OtherClusterError):
+                raise record
             if record is not None:
                 records[node.name] = record
             if is_majority(witnesses, records):
@@ -107,14 +110,15 @@ def _query_witness(
     witness_lock: threading.Lock,
     send_request: Callable[[RayNode], SharedStateRecord],
     deadline: Deadline,
-    response_queue: queue.SimpleQueue[tuple[RayNode, SharedStateRecord | None]],
+    response_queue: queue.SimpleQueue[_Response],
 ) -> None:
-    record = None
+    record: SharedStateRecord | OtherClusterError | None = None
     try:
         if witness_lock.acquire(timeout=deadline.remaining_seconds()):
             try:
-                with suppress(SageError):  # the operation's own step on this node reports the error
-                    record = send_request(node)
+                record = send_request(node)
+            except SageError as error:  # the operation's own step on this node reports any other error
+                record = error if isinstance(error, OtherClusterError) else None
             finally:
                 witness_lock.release()
     finally:

@@ -14,9 +14,10 @@ from typing import Any, TypeVar, cast
 from pydantic import TypeAdapter, ValidationError
 
 from sage_cli.node_call import loader
-from sage_cluster.errors import NodeError, RayStartError
+from sage_cluster.errors import NodeError, OtherClusterError, RayStartError
 from sage_cluster.nodes.program import ANSWER_PREFIX
 from sage_cluster.on_node import protocol
+from sage_cluster.on_node.session.second_cluster import SecondClusterError
 from sage_cluster.on_node.starting.start import RayStartFailedError
 from sage_cluster.ssh.connection import SshStream
 from sage_cluster.ssh.text import escape_control_characters
@@ -77,6 +78,8 @@ def parse_answer(node_function: Callable[[SpecT], ResponseT], answer_json: str, 
                 answer.get("advice") or f"see 'sage-cluster logs {node_name}', correct the cause, then start again"
             )
             raise RayStartError(answer["problem"], where=node_name, fix=fix_advice, timed_out=timed_out)
+        if answer["kind"] == SecondClusterError.__name__:
+            raise OtherClusterError(answer["problem"], where=node_name, fix=answer.get("advice", ""))
         if answer["kind"] == loader.INPUT_LOST:
             raise RemoteStdinConsumedError(
                 answer["problem"], where=node_name, fix="restrict that to interactive shells"

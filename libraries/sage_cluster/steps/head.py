@@ -18,6 +18,7 @@ from sage_cluster.nodes.spec import RayNode, get_head_node, select_peer_hosts
 from sage_cluster.on_node.protocol import DashboardStatus, HeadStartResponse
 from sage_cluster.parallel import run_on_nodes, start_with_retry
 from sage_cluster.provisioning.prepare import Preparation, StartKind
+from sage_cluster.steps.places import move_ended_nodes, record_starts
 
 StartupStageCallback = Callable[[str], None] | None
 
@@ -43,6 +44,7 @@ def start_head(
     ``on_stage`` is called from another thread each time the head reaches a new startup stage.
     """
     context.config.check_no_conflicts()
+    move_ended_nodes(context, [get_head_node(context.config.load())], fence=request.fence)
     config = context.config.load()
     kind = StartKind.RESTART if request.fence else StartKind.START
     if request.recover or request.keeps_release:
@@ -57,6 +59,7 @@ def start_head(
         prepared = Preparation(context).prepare_start(head, kind)
         context.nodes.download_token_if_missing(head)
         start_reply = _start_ray(context, prepared.node, request, on_stage)
+        record_starts(context, [head], {head.name: start_reply})
         is_newly_started = not start_reply["already_running"]
         state = {row["node_id"]: row["state"] for row in start_reply["nodes"]}.get(start_reply["node_id"])
         if state != "ALIVE":

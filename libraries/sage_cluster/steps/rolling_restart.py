@@ -209,7 +209,6 @@ class RollingRestart:
                     self._worker_steps.drain_and_stop,
                     head_address=head_address,
                     node_id=ray_node_info["node_id"],
-                    may_have_replicas=self._guard.may_have_replicas,
                 )
                 stop_result = run_on_nodes(
                     self._context, [node], drain_and_stop, running_phase="draining", success_phase="stopped"

@@ -14,12 +14,13 @@ from contextlib import closing, contextmanager
 from sage_cluster.context import ClusterContext
 from sage_cluster.model import OperationResult
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.spec import get_worker_nodes
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node.starting.start import STAGE_ACCEPTING_WORKERS, STAGE_RAY_START_RUNNING
 from sage_cluster.operations.operations import run_and_collect_results
 from sage_cluster.provisioning.prepare import StartKind
 from sage_cluster.steps.head import HeadStartResult, start_head
 from sage_cluster.steps.held_starts import PreparedWorkerStarts
+from sage_cluster.steps.places import move_ended_nodes
 from sage_cluster.steps.worker_steps import WorkerSteps
 from sage_cluster.waiting import SIGNAL_POLL_SECONDS, join_threads
 
@@ -30,6 +31,7 @@ class HeadAndWorkersStarter:
     def __init__(self, context: ClusterContext, worker_names: Collection[str], request: StartRequest) -> None:
         self._request = request
         self._context = context
+        move_ended_nodes(context, [get_head_node(context.config.load())], fence=request.fence)  # workers get its port
         self._config = context.config.load()
         self._workers = [node for node in get_worker_nodes(self._config) if node.name in worker_names]
         self._prepared_starts = PreparedWorkerStarts(context)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
+from sage_cli.waiting import Deadline
 from sage_cluster.config.definition import SECTIONS_AFFECTING_WORKERS, WORKER_ENTRY_SECTION
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SageError, SshError
@@ -32,13 +33,17 @@ from sage_cluster.on_node.protocol import (
     RemovalSpec,
     RunningRaylet,
     StartResponse,
+    StopResponse,
 )
 from sage_cluster.on_node.starting.ray_arguments import get_first_worker_port
 from sage_cluster.parallel import run_on_nodes, start_with_retry
 from sage_cluster.provisioning.prepare import Preparation, StartKind
 from sage_cluster.steps.held_starts import PreparedWorkerStarts
 from sage_cluster.steps.losses import describe_drain, query_hosted_work
+from sage_cluster.steps.places import move_ended_nodes, record_starts, record_stops
 from sage_cluster.waiting import wait_until
+
+JOB_POLL_SECONDS = 2.0
 
 
 class WorkerSteps:
@@ -65,6 +70,7 @@ class WorkerSteps:
         if not nodes:
             return ()
         self._context.config.check_no_conflicts()
+        nodes = move_ended_nodes(self._context, nodes, fence=fence)
         config = self._context.config.load()
         head, request = get_head_node(config), self.build_join_request(fence=fence)
         self._nodes.download_token_if_missing(head)
@@ -102,6 +108,8 @@ class WorkerSteps:
                 attempted_worker_names
             )  # these workers will finish starting, and would otherwise run unsupervised
             raise
+        finally:
+            record_starts(self._context, nodes, start_replies.copy())
         self._record_worker_settings(
             nodes,
             {
@@ -210,13 +218,22 @@ class WorkerSteps:
 
     def stop(self, nodes: Sequence[RayNode], force: bool) -> tuple[NodeResult, ...]:
         grace_seconds = 0.0 if force else self._context.config.load().cluster.stop_timeout
-        return run_on_nodes(
+        results = run_on_nodes(
             self._context,
             nodes,
             lambda node: self._nodes.stop(node, grace_seconds=grace_seconds),
             running_phase="stopping",
             success_phase="stopped",
         )
+        stopped_names = {result.name for result in results if result.success}
+        record_stops(self._context, [node for node in nodes if node.name in stopped_names])
+        return results
+
+    def _stop_gracefully(self, node: RayNode) -> StopResponse:
+        self._context.report(node.name, "stopping")
+        reply = self._nodes.stop(node, grace_seconds=self._context.config.load().cluster.stop_timeout)
+        record_stops(self._context, [node])
+        return reply
 
     def check_removable(self, node: RayNode, is_configured: bool) -> tuple[NodeStatus, str]:
         """Check that a worker can be removed, and return its status and the head's address.
@@ -261,11 +278,7 @@ class WorkerSteps:
             return {"drained": False, "note": "the node does not answer and Ray does not call it ALIVE"}
         if head_address:
             return self.drain_and_stop(node, head_address, status.node_id)
-        self._context.report(node.name, "stopping")
-        return {
-            "drained": False,
-            **self._nodes.stop(node, grace_seconds=self._context.config.load().cluster.stop_timeout),
-        }
+        return {"drained": False, **self._stop_gracefully(node)}
 
     def forget_settings(self, node: RayNode) -> None:
         """Delete the cluster's settings from a worker that is being removed. Raises NodeError or SshError."""
@@ -277,22 +290,35 @@ class WorkerSteps:
         spec: RemovalSpec = {**node.spec, "env": {}, "config_text": config_text}
         self._nodes.call(node, forget_settings, spec, spec["answer_timeout"])
 
-    def drain_and_stop(
-        self, node: RayNode, head_address: str, node_id: str, *, may_have_replicas: bool = True
-    ) -> Mapping[str, object]:
+    def drain_and_stop(self, node: RayNode, head_address: str, node_id: str) -> Mapping[str, object]:
         """Drain a running worker, wait for its tasks to finish, and stop it. Raises NodeError or SshError.
 
         The returned dict includes a warning if work ends with the worker.
         """
-        config = self._context.config.load()
-        timeout = config.cluster.drain_timeout
-        work = query_hosted_work(self._context)["work"] if may_have_replicas else []  # the drain ends them
+        work = query_hosted_work(self._context)["work"]  # the drain ends some of it
         self._begin_drain(node.name, node_id, head_address, work)
-        is_drained = self._nodes.wait_for_raylet_exit(node, timeout)
+        is_drained, work = self._await_drain(node, work)
         warnings = describe_drain(self._context, node.name, work, is_drained=is_drained)
-        self._context.report(node.name, "stopping")
-        details = {"drained": is_drained, **self._nodes.stop(node, grace_seconds=config.cluster.stop_timeout)}
+        details = {"drained": is_drained, **self._stop_gracefully(node)}
         return {**details, "warnings": warnings} if warnings else details
+
+    def _await_drain(self, node: RayNode, work: list[HostedWork]) -> tuple[bool, list[HostedWork]]:
+        """Return whether the raylet has exited in time, and ``work`` without the node's jobs that ended before it.
+
+        Ray drains a node although a driver runs there, and then lists that job like one that has finished.
+        """
+        timeout = self._context.config.load().cluster.drain_timeout
+        deadline, finished = Deadline(timeout), []
+        for _ in range(int(timeout / JOB_POLL_SECONDS)):
+            jobs = [each for each in work if (each["kind"], each["node"]) == ("job", node.name)]
+            if not jobs or deadline.remaining_seconds() < JOB_POLL_SECONDS:
+                break
+            if self._nodes.wait_for_raylet_exit(node, JOB_POLL_SECONDS):
+                return True, work
+            work = [each for each in work if each not in finished]  # the raylet has outlived them
+            answer = query_hosted_work(self._context)
+            finished = [] if "problem" in answer else [job for job in jobs if job not in answer["work"]]
+        return self._nodes.wait_for_raylet_exit(node, deadline.remaining_seconds()), work
 
     def _begin_drain(self, name: str, node_id: str, head_address: str, work: Sequence[HostedWork]) -> None:
         config = self._context.config.load()

@@ -126,9 +126,11 @@ class StartResponse(RayletIdentity, JobFilesField):
 
     ``cleared`` lists what was cleaned up from an earlier crash. ``command`` is the `ray start` command line, and is
     empty if Ray was already running. ``start`` says how it started Ray's daemons: "forked" or "plain".
+    ``driver_advice`` names any environment variables that `ray.init()` needs after a plain login.
     """
 
     already_running: bool
+    driver_advice: NotRequired[str]
     start: NotRequired[str]
     cleared: FailFastList[str]
     raylet_pid: int
@@ -157,15 +159,11 @@ class StartPlan(TypedDict):
 
 
 class HeadStartResponse(StartResponse):
-    """The result of starting the head. It includes Ray's list of nodes and the status of the dashboard, if enabled.
-
-    ``driver_advice`` names any environment variables that `ray.init()` needs on the head.
-    """
+    """The result of starting the head. It includes Ray's list of nodes and the status of the dashboard, if enabled."""
 
     nodes: FailFastList[RayNodeInfo]
     dashboard: DashboardStatus | None
     has_token: NotRequired[bool]
-    driver_advice: NotRequired[str]
 
 
 class StopResponse(JobFilesField):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
@@ -137,9 +138,15 @@ def _read_file_or_nothing(path: str) -> str:
         return ""
 
 
-def remove_token(temp_dir: str) -> None:
-    """Remove the token file if this user owns it. Call this when Ray no longer runs on the node."""
-    state_files.remove_state_file(temp_dir, TOKEN_FILE_NAME)
+def remove_token(temp_dir: str, *, keeps_link: bool = False) -> None:
+    """Remove the token file if this user owns it. Call this when Ray no longer runs on the node.
+
+    With ``keeps_link``, nothing in ``temp_dir`` is touched.
+    """
+    if not keeps_link:
+        state_files.remove_state_file(temp_dir, TOKEN_FILE_NAME)
+    with suppress(OSError):
+        os.unlink(f"{state_files.get_state_directory(temp_dir)}/{TOKEN_FILE_NAME}")
 
 
 def get_auth_environ(temp_dir: str) -> dict[str, str]:
@@ -156,24 +163,24 @@ def get_auth_environ(temp_dir: str) -> dict[str, str]:
     }
 
 
-def get_driver_auth_hint(temp_dir: str, ray_version: str) -> str:
-    """Return a hint about the authentication variables to set before calling `ray.init()` on this node.
+def get_driver_auth_hint(temp_dir: str, ray_version: str, *, is_default_token: bool = False) -> str:
+    """Return the variables that `ray.init()` needs after a plain login to this node, or "" if it needs none.
 
-    Returns "" if no variables are needed. Also returns "" if the node has no token and its Ray version is unknown.
+    ``is_default_token`` says whether Ray's default file has the node's token. An unknown version counts as an old one.
     """
     import shlex
 
     from sage_cluster.on_node.starting.versions import parse_major_minor
 
-    if read_stored_token(temp_dir):
-        env_assignments = (
-            f"{AUTH_MODE_VARIABLE}=token RAY_AUTH_TOKEN_PATH={shlex.quote(f'{temp_dir}/{TOKEN_FILE_NAME}')}"
-        )
-    elif parse_major_minor(ray_version) >= AUTH_BY_DEFAULT_MIN_VERSION:
-        env_assignments = f"{AUTH_MODE_VARIABLE}=disabled"
+    expects_token = parse_major_minor(ray_version) >= AUTH_BY_DEFAULT_MIN_VERSION
+    if not read_stored_token(temp_dir):
+        variables = [f"{AUTH_MODE_VARIABLE}=disabled"] if expects_token else []
+    elif is_default_token:
+        variables = [] if expects_token else [f"{AUTH_MODE_VARIABLE}=token"]
     else:
-        return ""
-    return f"ray.init() on the head needs {env_assignments}; 'sage-cluster ssh' sets that"
+        path = shlex.quote(f"{temp_dir}/{TOKEN_FILE_NAME}")
+        variables = [f"{AUTH_MODE_VARIABLE}=token", f"RAY_AUTH_TOKEN_PATH={path}"]
+    return f"after plain ssh, Ray needs {' '.join(variables)}; 'sage-cluster ssh' sets that" if variables else ""
 
 
 @runs_in("image")

@@ -12,12 +12,15 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.cluster_record import cluster_files, stop_mark
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.place import runs_in
+from sage_cluster.on_node.session import temp_dir_claim
 from sage_cluster.on_node.session.authentication import read_stored_token, remove_token
+from sage_cluster.on_node.session.default_token import unlink_default_token
 from sage_cluster.on_node.session.job_output import has_places_of_jobs
 from sage_cluster.on_node.session.node_lock import with_node_lock
 from sage_cluster.on_node.session.private_directories import hide_saved_logs
 from sage_cluster.on_node.session.run_record import record_run
 from sage_cluster.on_node.session.saved_job_files import report_job_files
+from sage_cluster.on_node.session.second_cluster import check_not_running_elsewhere
 from sage_cluster.on_node.session.session_files import (
     list_session_log_dirs,
     list_unarchived_log_dirs,
@@ -67,6 +70,7 @@ def stop(spec: StopSpec) -> StopResponse:
     deadline = time.monotonic() + float(spec["grace"])
     initial_processes = find_session_processes(temp_dir)
     _check_no_other_cluster(initial_processes, spec)
+    owns_files = not temp_dir_claim.is_claimed_by_other(spec)
     stop_mark.write_stop_marker(spec)
     if "next_cluster" in spec:  # the stored work would be outdated if this machine became the head again
         with suppress(OSError):
@@ -97,13 +101,16 @@ def stop(spec: StopSpec) -> StopResponse:
     remaining_pids = sorted({process.pid for process in (*survivors, *filter(is_alive, initial_processes))})
     if os.path.isdir(temp_dir):
         hide_saved_logs(spec)
-    removed_sessions = (
-        [] if remaining_pids else remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
-    )
+    removed_sessions = []
+    if owns_files and not remaining_pids:
+        removed_sessions = remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
+        temp_dir_claim.release(spec)
     if not remaining_pids:
+        token = read_stored_token(temp_dir)
         remove_gcs_storage(temp_dir)
-        remove_token(temp_dir)
-        if spec.get("role") == "head" and "head_port" in spec:
+        remove_token(temp_dir, keeps_link=not owns_files)
+        unlink_default_token(token)
+        if "head_port" in spec:
             default_address.remove_address_file(spec["head_port"])
     check_no_foreign_ray(foreign_processes, temp_dir)
     return {
@@ -163,7 +170,12 @@ def force_stop(temp_dir: str, known_processes: Sequence[Process] = ()) -> list[i
 
 
 def _check_no_other_cluster(processes: Sequence[Process], spec: NodeSpec) -> None:
-    """Raise OtherClusterError if this node's raylet was started for a different head that is still running."""
+    """Raise OtherClusterError if this node's raylet was started for a different head that is still running.
+
+    Raises SecondClusterError if the stop would miss the node's raylet.
+    """
+    if not processes and "head_port" in spec:
+        check_not_running_elsewhere(spec)
     for raylet in (process for process in processes if process.role == "raylet"):
         raylet_head_host = get_environ_value(raylet.environ, HEAD_HOST_VARIABLE)
         is_head = spec["role"] == "head" and raylet.is_on_head  # even if this machine was renamed

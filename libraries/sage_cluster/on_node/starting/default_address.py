@@ -1,6 +1,6 @@
 """Maintains the address file through which `ray.init()` and `ray status` find the cluster.
 
-`ray start --head` writes this file into the configured ``temp_dir``, but Ray's clients read it only from Ray's default
+`ray start` writes this file into the configured ``temp_dir``, but Ray's clients read it only from Ray's default
 temporary directory. This module therefore writes the file there too.
 """
 
@@ -11,6 +11,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
+from sage_cluster.on_node.session.node_lock import has_other_local_nodes
 from sage_cluster.on_node.session.sessions import is_owned_by_current_user
 from sage_cluster.on_node.starting.addresses import is_local_address
 from sage_cluster.on_node.system.ports import get_connection_error
@@ -32,10 +33,8 @@ def write_address_file(address: str) -> list[str]:
     advice = f"ray.init() here needs RAY_ADDRESS={address}"
     if stored_address == address:
         return []
-    host, _, port = stored_address.rpartition(":")
-    is_stored_address_own_gcs = address.endswith(f":{port}") and is_local_address(
-        host.strip("[]")
-    )  # This happens after a change of bind_host, for example.
+    # This happens after a change of bind_host, for example.
+    is_stored_address_own_gcs = address.endswith(f":{stored_address.rpartition(':')[2]}") and _is_local(stored_address)
     if not is_stored_address_own_gcs and _is_listening(stored_address):
         return [f"{advice}: without it, it joins the other cluster at {stored_address}"]
     try:
@@ -56,7 +55,7 @@ def write_address_file(address: str) -> list[str]:
 
 
 def remove_address_file(port: int) -> None:
-    """Remove Ray's cluster address file if it points to a stopped GCS on ``port``.
+    """Remove Ray's cluster address file if it points to a GCS on ``port`` that is stopped, or has no node here.
 
     A stale file would make `ray.init()` wait for the stopped GCS. A file that belongs to another user is not removed.
     """
@@ -64,10 +63,14 @@ def remove_address_file(port: int) -> None:
     if (
         is_owned_by_current_user(get_address_file_path())
         and stored_address.endswith(f":{port}")
-        and not _is_listening(stored_address)
+        and not (_is_listening(stored_address) and (has_other_local_nodes() or _is_local(stored_address)))
     ):
         with suppress(OSError):
             get_address_file_path().unlink()
+
+
+def _is_local(address: str) -> bool:
+    return is_local_address(address.rpartition(":")[0].strip("[]"))
 
 
 def _read_address_file() -> str:

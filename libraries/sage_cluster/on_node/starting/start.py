@@ -22,6 +22,7 @@ from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.main import write_prefixed_line
 from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.ray_api.ray_view import query_dashboard, query_ray_nodes, report_dead_raylets
+from sage_cluster.on_node.session import temp_dir_claim
 from sage_cluster.on_node.session.authentication import (
     DRY_RUN_PLACEHOLDER,
     get_auth_environ,
@@ -31,6 +32,7 @@ from sage_cluster.on_node.session.authentication import (
     remove_token,
     store_token,
 )
+from sage_cluster.on_node.session.default_token import link_default_token
 from sage_cluster.on_node.session.node_lock import has_other_local_nodes, with_node_lock_unless_outdated
 from sage_cluster.on_node.session.private_directories import hide_saved_logs
 from sage_cluster.on_node.session.run_record import record_run
@@ -85,7 +87,7 @@ from sage_cluster.on_node.system.ports import (
     get_raylet_identity,
     join_host_port,
 )
-from sage_cluster.on_node.system.processes import ProcessHandle, get_environ_value, is_alive, read_proc_strings
+from sage_cluster.on_node.system.processes import ProcessHandle, get_environ_value, is_alive
 from sage_cluster.on_node.waiting import wait_until
 from sage_cluster.on_node.watching.conditions import get_noexec_warnings, get_storage_warnings, save_oom_kill_baseline
 from sage_cluster.on_node.watching.health_check import get_gpu_driver_warnings
@@ -184,20 +186,7 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
     )
     if dashboard and not is_dashboard_up_or_dead(dashboard):
         dashboard["timed_out"] = True
-    warnings = [
-        *result.get("warnings", ()),
-        *default_address.write_address_file(join_host_port(address, spec["head_port"])),
-    ]
-    has_token = bool(read_stored_token(spec["temp_dir"]))
-    versions = versions_from_environ(read_proc_strings(result["raylet_pid"], "environ"))
-    return {
-        **result,
-        "warnings": warnings,
-        "nodes": nodes,
-        "dashboard": dashboard,
-        "has_token": has_token,
-        "driver_advice": get_driver_auth_hint(spec["temp_dir"], versions.get("ray", "")),
-    }
+    return {**result, "nodes": nodes, "dashboard": dashboard, "has_token": bool(read_stored_token(spec["temp_dir"]))}
 
 
 @runs_in("new container")
@@ -230,31 +219,16 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
     # An earlier release may have started them.
     record_run(temp_dir, preflight_result.running_processes, read_stored_token(temp_dir))
     if preflight_result.raylet:
-        pid, raylet_identity = preflight_result.raylet.pid, get_raylet_identity(preflight_result.raylet)
-        return {
-            "already_running": True,
-            "cleared": [],
-            **report_job_files(temp_dir, spec["log_dir"]),
-            "command": [],
-            "start": describe_start(preflight_result.raylet),
-            "raylet_pid": pid,
-            "warnings": [],
-            "clock": time.time(),
-            "fingerprint": get_environ_value(preflight_result.raylet.environ, SETTINGS_FINGERPRINT_VARIABLE),
-            **raylet_identity,
-        }
+        with suppress(StartError):  # an earlier release has let several nodes share the directory
+            temp_dir_claim.claim(spec)
+        return _describe_running_node(spec, preflight_result.raylet)
     if inherited_temp_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
         head_directory.check_inherited_temp_dir(inherited_temp_dir)
     preflight.create_temp_dir(temp_dir, is_private=is_private)
+    temp_dir_claim.claim(spec)
     hide_saved_logs(spec)
-    cleanup_notes = describe_processes(preflight_result.running_processes)
-    if preflight_result.running_processes:
-        force_stop(temp_dir)
-    limits, is_repair = spec.get("log_limits"), spec.get("is_repair", False)
-    cleanup_notes += remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], limits, is_repair=is_repair)
-    if spec["role"] == "head" and not spec["recover"]:
-        remove_gcs_storage(temp_dir)
-    preflight.check_directory_usable(temp_dir)
+    cleanup_notes = _clear_earlier_run(spec, preflight_result.running_processes)
+    preflight.check_directory_usable(temp_dir, spec["log_dir"])
     if spec["role"] == "worker":
         addresses.check_route_to_head(spec)
     preflight.check_ports(spec, preflight_result.environment)
@@ -279,18 +253,14 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
             record_run(temp_dir, processes, preflight_result.token, replaces=True)
             symlink_external_session_dirs(temp_dir, [process])
             save_oom_kill_baseline(temp_dir, oom_kills_before)
-            pid, raylet_identity = process.pid, get_raylet_identity(process)
+            response = _describe_running_node(spec, process)
+            warnings = [*_collect_warnings(spec, preflight_result.environment, address, process), *response["warnings"]]
             return {
+                **response,
                 "already_running": False,
                 "cleared": cleanup_notes,
-                **report_job_files(temp_dir, spec["log_dir"]),
                 "command": command,
-                "start": describe_start(process),
-                "raylet_pid": pid,
-                "fingerprint": get_environ_value(process.environ, SETTINGS_FINGERPRINT_VARIABLE),
-                "warnings": _collect_warnings(spec, preflight_result.environment, address, process),
-                "clock": time.time(),
-                **raylet_identity,
+                "warnings": warnings,
             }
     fatal_log_text, log_tails = _read_fatal_log_lines(temp_dir), _read_log_tails(temp_dir)
     force_stop(temp_dir)
@@ -300,6 +270,37 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
         oom_kills_before,
         timed_out=bool(TIMEOUT_ERROR_PATTERN.search(fatal_log_text)),
     )
+
+
+def _clear_earlier_run(spec: StartSpec, leftovers: list[Process]) -> list[str]:
+    """End the leftover processes and sessions, and return their names."""
+    temp_dir, limits, is_repair = spec["temp_dir"], spec.get("log_limits"), spec.get("is_repair", False)
+    if leftovers:
+        force_stop(temp_dir)
+    sessions = remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], limits, is_repair=is_repair)
+    if spec["role"] == "head" and not spec["recover"]:
+        remove_gcs_storage(temp_dir)
+    return [*describe_processes(leftovers), *sessions]
+
+
+def _describe_running_node(spec: StartSpec, raylet: Process) -> StartResponse:
+    """Let Ray's own commands find the cluster and its token, and return the response for a node that ran already."""
+    is_on_host = not ("container" in spec and spec["container"]["environment"])
+    is_default_token = is_on_host and link_default_token(spec["temp_dir"])
+    version = (versions_from_environ(raylet.environ) or spec["head_versions"] or {}).get("ray", "")
+    return {
+        "already_running": True,
+        "cleared": [],
+        **report_job_files(spec["temp_dir"], spec["log_dir"]),
+        "command": [],
+        "start": describe_start(raylet),
+        "raylet_pid": raylet.pid,
+        "warnings": default_address.write_address_file(raylet.gcs_address),
+        "driver_advice": get_driver_auth_hint(spec["temp_dir"], version, is_default_token=is_default_token),
+        "clock": time.time(),
+        "fingerprint": get_environ_value(raylet.environ, SETTINGS_FINGERPRINT_VARIABLE),
+        **get_raylet_identity(raylet),
+    }
 
 
 @runs_in("image")
@@ -315,7 +316,9 @@ def plan_start(spec: StartSpec) -> StartPlan:
     preflight_result = preflight.run_preflight_checks(spec, token)
     if preflight_result.raylet:
         return {"already_running": True, "address": preflight_result.raylet.address, "ends": [], "command": []}
-    preflight.check_directory_creatable(spec["temp_dir"])
+    next_spec: StartSpec = {**spec, **spec.get("next_place", {})}
+    preflight.check_directory_creatable(next_spec["temp_dir"])
+    temp_dir_claim.check_unclaimed(next_spec)
     if inherited_temp_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
         head_directory.check_inherited_temp_dir(inherited_temp_dir)
     if spec["head_raylet"]:
@@ -324,10 +327,10 @@ def plan_start(spec: StartSpec) -> StartPlan:
         addresses.check_route_before_head_start(spec)
     is_running_ray_hidden = spec["fence"] and spec.get("is_trial", False)
     if not is_running_ray_hidden:  # its ports would count as another program's
-        preflight.check_ports(spec, preflight_result.environment, preflight_result.running_processes)
+        preflight.check_ports(next_spec, preflight_result.environment, preflight_result.running_processes)
     address = addresses.choose_node_address(spec)
     command = _build_start_argv_with_ports(
-        spec, preflight_result, address, {process.pid for process in preflight_result.running_processes}
+        next_spec, preflight_result, address, {process.pid for process in preflight_result.running_processes}
     )
     check_arguments(
         spec, preflight_result.environment, command, is_running_ray_hidden or bool(preflight_result.running_processes)

@@ -67,7 +67,13 @@ def nodes(monkeypatch, witnesses):
 
     for name, method in {"start": start, "start_head": start, "stop": stop, "probe": probe}.items():
         monkeypatch.setattr(RayNodes, name, method)
-    played.raylet = lambda name: {"node_id": name, "session": "s", "address": "h", "gcs_address": "h:1", "ports": [1]}
+    played.raylet = lambda name: {
+        "node_id": name,
+        "session": "s",
+        "address": "h",
+        "gcs_address": "h:6379",
+        "ports": [1],
+    }
     return played
 
 

@@ -126,6 +126,7 @@ def test_a_head_starts_and_answers_with_its_raylets_identity(
         "raylet_pid": raylet.pid,
         "fingerprint": "",
         "warnings": [],
+        "driver_advice": "",
     }
     assert (temp_dir / SESSION / "logs/arguments").read_text().splitlines() == answer["command"][1:]
     assert f"{TEMP_DIR_VARIABLE}={temp_dir}" in raylet.environ
