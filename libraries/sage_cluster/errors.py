@@ -122,7 +122,7 @@ class RefusedError(NodeError):
     """An operation failed its initial checks and changed nothing, so interrupted operations stay unfinished."""
 
 
-class OtherClusterError(RefusedError):
+class OtherClusterError(NodeError):
     """A node runs another cluster of the same head, from which this configuration cannot be told apart."""
 
 

@@ -20,7 +20,7 @@
   caught_by: lifecycle / Starting Twice Changes Nothing
 - name: Ray's directory is open to every user
   file: on_node/starting/start.py
-  find: "    preflight.restrict_directory_permissions(temp_dir, is_private=is_private)\n"
+  find: "    restrict_directory_permissions(temp_dir, is_private=is_private)\n"
   put: ""
   harm: Another user of the node can put a session of his own into the place of this one.
   caught_by: lifecycle / Cluster Starts On Clean Nodes

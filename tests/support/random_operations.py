@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from sage_cluster.errors import ConnectTimeoutError
+from sage_cluster.errors import ConnectTimeoutError, OtherClusterError
 from tests.support.cluster_model import ClusterModel, Raylet
 from tests.support.shop import Shop, read_code, repair
 from tests.support.simulated_cluster import get_ray_version
@@ -166,6 +166,10 @@ class Scenario:
     def _model_cluster_start(self):
         if self._changes_environment and not self._is_up:
             self.model.change_environment(self.alices_ray_version, self.checkout)
+        elif self._changes_environment and not self.model.deployed.get(
+            self.model.head
+        ):  # the first build is not put off
+            self.model.deploy(self.checkout, is_from_checkout=True)
         self._model_start(self.model.nodes)
 
     @step(2)
@@ -182,10 +186,28 @@ class Scenario:
 
     @step(1)
     def edit_place(self):
-        key, number = self.rng.choice(("worker.temp_dir", "head.head_port")), self.rng.randint(1, 3)
-        value = 6379 + number if key.endswith("port") else f"/disk{number}/ray"
+        number = self.rng.randint(1, 3)
+        values = {
+            "head.head_port": 6379 + number,
+            "head.dashboard_port": 8265 + number,
+            "worker.labels": {"a": f"{number}"},
+        }
+        values |= {f"worker.{name}": f"/disk{number}/{name}" for name in ("temp_dir", "log_dir")}
+        key, value = self.rng.choice(list(values.items()))
         self.log.append(f"alice sets {key} to {value}")
         self.alice.config.set(key, value)
+
+    @step(1)
+    def use_a_second_file(self):
+        if self._is_up:
+            before, command = self.shop.state(), self.rng.choice(("start", "stop", "restart"))
+            self.log.append(f"a second file with another port: {command}")
+            second = self.shop.operator(
+                f"second-{len(self.log)}", f"head: {{host: {self.model.head}, head_port: 7000}}\n"
+            )
+            with pytest.raises(OtherClusterError):
+                getattr(second, f"{command}_cluster")()
+            assert self.shop.state() == before
 
     @step(1)
     def edit_environment(self):

@@ -27,7 +27,7 @@ from sage_cluster.on_node.cluster_record import member_mark, record, removal, st
 from sage_cluster.on_node.deploy import deploy, export, install, inventory, pins, store
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.session import state_files
+from sage_cluster.on_node.session import second_cluster, state_files
 from sage_cluster.provisioning.environments.lock import EnvironmentLockfile
 from sage_cluster.provisioning.environments.node import NodeEnvironment
 from sage_cluster.provisioning.environments.packages import PackageCache
@@ -79,6 +79,8 @@ class SimulatedCluster:
             (NodeEnvironment, "_run_script_function", lambda *arguments, **_: self._run_script(*arguments)),
             (SshPool, "start_stream", self._start_stream),
             *REPLACEMENTS,
+            (second_cluster, "_list_raylets_of_head", self._list_raylets),
+            (second_cluster, "get_connection_error", lambda *_: ""),
             (deploy, "environment_of", _find_environment),
             (deploy, "query_python_info", self._query_python_info),
             (export, "query_python_info", self._query_python_info),
@@ -202,6 +204,11 @@ class SimulatedCluster:
         function, spec, nonce = command_line
         request = partial(self._request, spec["name"], target.host, function.__name__)
         return SimulatedStream(function, self._deliver(target.host, spec), nonce, request)
+
+    def _list_raylets(self, spec):
+        ray = self._raylet
+        is_here = ray and ray["temp_dir"] == spec["temp_dir"]
+        return [SimpleNamespace(gcs_address=ray["gcs_address"], session=ray["session"])] if is_here else []
 
     def _find_processes(self, _):
         ray = self._raylet

@@ -234,3 +234,5 @@ def print_incidents(incidents: Mapping[str, Incident]) -> None:
         click.echo(f"{name}: cause: {': '.join(filter(None, (incident.cause, incident.detail)))}")
         if incident.evidence:
             click.echo(f"  -> {incident.evidence}")
+        if incident.repair_error and not incident.over:
+            click.echo(f"{name}: its repair failed: {incident.repair_error.removeprefix(f'{name}: ')}")

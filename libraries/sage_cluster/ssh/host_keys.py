@@ -43,6 +43,7 @@ from sage_cluster.waiting import wait_until
 
 CERTIFICATE_SUFFIX = "-cert-v01@openssh.com"
 INVALID_HOST_CHARACTERS = set("@?*#[]|'\"\\")  # not valid in a host name, and special in the file
+USABLE_TYPES = ("ssh-ed25519", "ecdsa-sha2-", "ssh-rsa")
 LOCK_TIMEOUT_SECONDS = 5.0
 
 
@@ -174,7 +175,13 @@ class KnownHosts:
                 "and add it to the file",
             )
         if status is _KeyStatus.CHANGED:
-            old_key = next(entry for entry in self._find_entries(known_hosts_name) if not entry.marker)
+            old_keys = [entry for entry in self._find_entries(known_hosts_name) if not entry.marker]
+            if not (old_key := next((entry for entry in old_keys if entry.type.startswith(USABLE_TYPES)), None)):
+                raise HostKeyUnknownError(
+                    f"it is known only by a type of key that paramiko cannot verify, and shows {key}",
+                    where=known_hosts_name,
+                    fix=f"compare that fingerprint with the machine's own, and add the key to {self.user_file}",
+                )
             raise HostKeyChangedError(
                 f"it shows host key {_compute_fingerprint(key.blob)}, "
                 f"but {old_key.location} has {_compute_fingerprint(old_key.blob)}",

@@ -78,7 +78,9 @@ def _update_incident(incident: Incident, event: JournalEvent, seconds_since_dete
         case "decided", _ if not incident.decided:
             incident = replace(incident, decided=event_time, action=event.get("action", ""))
         case "repaired", _:
-            incident = replace(incident, repaired=event_time, seconds=seconds_since_detection)
+            incident = replace(incident, repaired=event_time, seconds=seconds_since_detection, repair_error="")
+        case "repair failed", _:
+            incident = replace(incident, repair_error=event.get("error", "").partition("\n")[0])
         case "let go", _:
             incident = replace(incident, over=event_time)
         case "quarantined", _:  # a failed health check gives a reason

@@ -1,5 +1,7 @@
 """A cluster acts only on what it has started, and Ray's own tools reach it, on real nodes."""
 
+import shlex
+import subprocess
 import sys
 from contextlib import closing
 from pathlib import Path
@@ -72,6 +74,10 @@ def test_after_plain_ssh_rays_tools_reach_a_cluster_with_a_token(lab, cluster, t
         assert "nodes 2" in lab.run(node, [sys.executable, "-c", COUNT_NODES], user="sage", timeout=90).stdout
     ray = str(Path(sys.executable).with_name("ray"))
     assert lab.run("worker-1", [ray, "health-check"], user="sage", timeout=90).returncode == 0
+    info = cluster.cluster_info()
+    client = [sys.executable, "-c", COUNT_NODES.replace("init()", f"init({info['ray_client']!r})")]
+    assert "nodes 2" in subprocess.check_output(["env", *shlex.split(info["client_variables"]), *client], text=True)
+    assert (tmp_path / "token").read_text().strip() not in str(info)
     assert cluster.workers.stop_workers().success
     leftovers = ["/home/sage/.ray/auth_token", "/tmp/ray/ray_current_cluster"]
     assert lab.run("worker-1", ["ls", "-d", *leftovers]).stdout == ""

@@ -13,11 +13,13 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import StartError
+from sage_cluster.on_node.session.sessions import is_owned_by_current_user
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
 
 PRIVATE_PARENT_SUFFIX = ".private"
+GROUP_AND_WORLD_WRITE_BITS = stat.S_IWGRP | stat.S_IWOTH
 
 
 def hide_temp_dir(temp_dir: str) -> None:
@@ -42,6 +44,16 @@ def hide_temp_dir(temp_dir: str) -> None:
     os.makedirs(target, exist_ok=True)
     with suppress(FileExistsError):
         os.symlink(link_text, temp_dir)
+
+
+def restrict_directory_permissions(temp_dir: str, *, is_private: bool = False) -> None:
+    """Remove other users' write access to ``temp_dir``, or with ``is_private`` all their access.
+
+    Ray makes the directory world-writable, which would let anyone replace a session directory in it.
+    """
+    mode, unwanted_bits = os.stat(temp_dir).st_mode & 0o7777, 0o077 if is_private else GROUP_AND_WORLD_WRITE_BITS
+    if mode & unwanted_bits and is_owned_by_current_user(os.path.realpath(temp_dir)):
+        os.chmod(temp_dir, mode & ~unwanted_bits)
 
 
 def hide_saved_logs(spec: NodeSpec) -> None:

@@ -15,6 +15,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import StartError
+from sage_cluster.on_node.session.private_directories import restrict_directory_permissions
 from sage_cluster.on_node.session.session_files import create_session_symlinks
 from sage_cluster.on_node.starting import preflight
 from sage_cluster.on_node.starting.versions import VersionMismatchError, parse_major_minor, query_ray_versions
@@ -78,7 +79,7 @@ def link_and_lock_session_dir(head_temp_dir: str, spec: StartSpec, deadline: flo
     finally:
         os.close(descriptor)
         with suppress(OSError):
-            preflight.restrict_directory_permissions(head_temp_dir, is_private=is_private)
+            restrict_directory_permissions(head_temp_dir, is_private=is_private)
 
 
 def _try_lock(descriptor: int) -> bool:

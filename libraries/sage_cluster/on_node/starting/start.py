@@ -34,7 +34,7 @@ from sage_cluster.on_node.session.authentication import (
 )
 from sage_cluster.on_node.session.default_token import link_default_token
 from sage_cluster.on_node.session.node_lock import has_other_local_nodes, with_node_lock_unless_outdated
-from sage_cluster.on_node.session.private_directories import hide_saved_logs
+from sage_cluster.on_node.session.private_directories import hide_saved_logs, restrict_directory_permissions
 from sage_cluster.on_node.session.run_record import record_run
 from sage_cluster.on_node.session.saved_job_files import report_job_files
 from sage_cluster.on_node.session.session_files import (
@@ -246,7 +246,7 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
         unregister_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
         _run_ray_start(command, preflight_result, spec, preloaded_cli, address)
     cleanup_notes += unregister_future.result()
-    preflight.restrict_directory_permissions(temp_dir, is_private=is_private)
+    restrict_directory_permissions(temp_dir, is_private=is_private)
     processes = find_session_processes(temp_dir)
     for process in processes:
         if process.role == "raylet":

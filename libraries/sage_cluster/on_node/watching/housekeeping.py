@@ -15,6 +15,7 @@ from sage_cluster.on_node.log_files.running_logs import prune_running_logs
 from sage_cluster.on_node.session.authentication import read_stored_token
 from sage_cluster.on_node.session.early_copies import keep_files_of_idle_uploads
 from sage_cluster.on_node.session.kept_files import save_job_files
+from sage_cluster.on_node.session.private_directories import restrict_directory_permissions
 from sage_cluster.on_node.session.run_record import record_run, select_parts
 from sage_cluster.on_node.session.session_files import list_unarchived_log_dirs, save_logs
 from sage_cluster.on_node.session.sessions import find_session_processes
@@ -61,6 +62,7 @@ class Housekeeper:
             (self.check_parts, CHECK_INTERVAL_SECONDS),
             (self.check_jobs_api, JOBS_API_INTERVAL_SECONDS),
             (self.measure_disks, CHECK_INTERVAL_SECONDS),
+            (self.close_temp_dir, CHECK_INTERVAL_SECONDS),
             (self.prune_logs, PRUNE_INTERVAL_SECONDS),
             (self.keep_files_of_finished_jobs, JOB_FILES_INTERVAL_SECONDS),
         ):
@@ -123,6 +125,11 @@ class Housekeeper:
                 directory_by_device.setdefault(os.stat(directory).st_dev, directory)
         directories = list(directory_by_device.values())[:MAX_REPORTED_DISKS]
         self.used_percent_by_directory = {directory: get_used_percent(directory) for directory in directories}
+
+    def close_temp_dir(self) -> None:
+        """Take back the write access that each of Ray's drivers gives to all users."""
+        spec, _ = self._get_watched()
+        restrict_directory_permissions(spec["temp_dir"], is_private="temp_dir" in spec.get("private_dirs", ()))
 
     def keep_files_of_finished_jobs(self) -> None:
         spec, raylet = self._get_watched()

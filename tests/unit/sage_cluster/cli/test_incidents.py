@@ -109,3 +109,10 @@ def test_the_table_tells_what_was_given_up_and_what_passed(shown: Callable[[Inci
     assert "gave up" in shown(Incident("gone", now, decided=now, quarantined=now))
     assert "quarantined" in shown(Incident("disk errors", now, quarantined=now))
     assert "over " in shown(Incident("gone", now, over=now, seconds=1.0))
+
+
+@pytest.mark.parametrize("is_repaired", [False, True])
+def test_the_status_says_why_a_repair_fails_until_one_succeeds(capsys, is_repaired):
+    failure = event(5, "repair failed", error="w1: port 6379 is taken\n  -> stop it")
+    print_incidents(find_last_incidents([*REPAIRED[:5], failure, *REPAIRED[5:] * is_repaired]))
+    assert ("w1: its repair failed: port 6379 is taken\n" in capsys.readouterr().out) != is_repaired

@@ -15,6 +15,7 @@ from sage_cluster.on_node.starting.preflight import create_temp_dir
 from sage_cluster.on_node.system.environment import RayEnvironment
 from sage_cluster.on_node.system.login_shell import login_environ
 from sage_cluster.on_node.watching.health_check import run_health_check
+from sage_cluster.on_node.watching.housekeeping import Housekeeper
 from sage_lab.providers.static.own_directories import make_own_settings
 
 AWKWARD = """marked 'it' "is" $HOME \\ !"""
@@ -129,3 +130,9 @@ def test_a_link_in_place_of_the_private_parent_is_refused(tmp_path):
     Path(f"{tmp_path}/ray.private").symlink_to(tmp_path)
     with pytest.raises(StartError, match="is not this user's directory"):
         create_temp_dir(str(tmp_path / "ray"), is_private=True)
+
+
+def test_the_watch_closes_a_chosen_directory_to_writers_but_not_to_readers(tmp_path):
+    tmp_path.chmod(0o777)
+    Housekeeper(lambda: ({"temp_dir": str(tmp_path)}, None)).close_temp_dir()
+    assert tmp_path.stat().st_mode & 0o777 == 0o755

@@ -9,6 +9,7 @@ import os
 import subprocess
 import threading
 from pathlib import Path
+from types import SimpleNamespace
 
 import paramiko
 import pytest
@@ -212,3 +213,11 @@ def test_nobody_is_told_to_add_a_key_to_dev_null(keys: list[paramiko.PKey]) -> N
     with pytest.raises(HostKeyUnknownError, match="no file of known hosts is set") as caught:
         check(Path("/dev/null"), keys[0])
     assert caught.value.fix.startswith("set ssh.known_hosts to a file")
+
+
+@pytest.mark.parametrize("accept_new", [False, True])
+def test_a_host_known_only_by_a_newer_type_is_no_attack_and_not_accepted(tmp_path, monkeypatch, keys, accept_new):
+    entry = SimpleNamespace(marker="", type="ssh-mldsa44-ed25519@openssh.com", blob=b"key")
+    monkeypatch.setattr(host_keys, "find_known_keys", lambda *_: [entry])  # as a current ssh-keygen would list it
+    with pytest.raises(HostKeyUnknownError, match="cannot verify"):
+        check(tmp_path / "known_hosts", keys[0], accept_new=accept_new)
