@@ -16,7 +16,7 @@ fix:
   YamlError: Correct the file at the line that the message names.
   WrongResultError: Follow the advice in the message, and compare the files of both runs in results/jobs.
   NoSuchNodeError: Correct the target, or start the application and declare its workers first.
-  InputLostError: Change the login script so that it reads standard input only in interactive shells.
+  ConnectionResetError: Nothing. The lab starts its program on the node again for the next question.
   "timed out": The service sent nothing more of its answer for 45 s. Look for a hung replica or engine in its output.
   # Packages
   "could not …: …": Correct the versions or requirements that the message names. Without a package index, put the packages into `deploy.wheels`.

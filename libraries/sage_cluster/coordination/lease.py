@@ -39,6 +39,7 @@ OPERATION_LEASE_NAME = "operation"
 SUPERVISOR_LEASE_NAME = "supervisor"
 RENEWALS_PER_LEASE_TIMEOUT = 4
 """The number of times that a lease is renewed within ``cluster.lease_timeout``."""
+_LATE_WITNESS_TIMEOUT_DIVISOR = 5
 RELEASE_TIMEOUT_SECONDS = 3.0
 
 
@@ -241,6 +242,11 @@ class Lease:
             witnesses_to_wait_for,
         )
         self._merge_responses(witnesses)
+
+    def does_witness_respond(self, name: str) -> bool:
+        """Return whether a node answered the last request. One that was slower than the majority gets a short wait."""
+        patience = self._request_timeout / _LATE_WITNESS_TIMEOUT_DIVISOR
+        return name in self.records_by_witness or self._witness_client.responds_within(name, patience)
 
     def _merge_responses(self, witnesses: Collection[RayNode]) -> None:
         """Merge the shared state that the nodes returned for the last lease request into the local caches."""

@@ -64,6 +64,14 @@ class WitnessClient:
 
     def __init__(self) -> None:
         self._witness_locks: Mapping[str, threading.Lock] = defaultdict(threading.Lock)
+        self._has_responded: dict[str, bool] = {}
+
+    def responds_within(self, name: str, timeout: float) -> bool:
+        """Wait for the request that is under way to a node, and return whether its last request was answered."""
+        if not self._witness_locks[name].acquire(timeout=timeout):
+            return False
+        self._witness_locks[name].release()
+        return self._has_responded.get(name, False)
 
     def query_in_parallel(
         self,
@@ -79,8 +87,15 @@ class WitnessClient:
         """
         response_queue: queue.SimpleQueue[_Response] = queue.SimpleQueue()
         deadline = Deadline(timeout)
+
+        def send_and_note(node: RayNode) -> SharedStateRecord:
+            self._has_responded[node.name] = False
+            record = send_request(node)
+            self._has_responded[node.name] = True
+            return record
+
         for node in witnesses:
-            thread_args = (node, self._witness_locks[node.name], send_request, deadline, response_queue)
+            thread_args = (node, self._witness_locks[node.name], send_and_note, deadline, response_queue)
             threading.Thread(target=_query_witness, args=thread_args, name=f"witness-{node.name}", daemon=True).start()
         pending_names = {node.name for node in witnesses if names_to_wait_for is None or node.name in names_to_wait_for}
         records: dict[str, SharedStateRecord] = {}

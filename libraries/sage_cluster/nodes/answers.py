@@ -87,9 +87,10 @@ def parse_answer(node_function: Callable[[SpecT], ResponseT], answer_json: str, 
         if answer["kind"] == loader.PYTHON_TOO_OLD:
             raise NodeError(
                 f"the Python here is {answer['problem']}, and {'.'.join(map(str, loader.MIN_PYTHON))} or later is "
-                "required; let python_path, ray_command or conda_env name the environment that has Ray, through a "
-                "wrapper script if that needs module load",
+                "required",
                 where=node_name,
+                fix="let python_path, ray_command or conda_env name the environment that has Ray, through a "
+                "wrapper script if that needs module load",
             )
         raise NodeError(answer["problem"], where=node_name, timed_out=timed_out)
     return cast(ResponseT, answer)

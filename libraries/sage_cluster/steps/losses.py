@@ -25,7 +25,7 @@ def query_hosted_work(context: ClusterContext) -> HostedWorkList:
     """Return the work on all nodes. This never raises and waits only briefly, because a stop must go ahead."""
     config, coordinator = context.config.load(), context.coordinator
     head, timeout = get_head_node(config), config.cluster.answer_timeout / 10
-    if (witnesses := coordinator.responding_witness_names) and head.name not in witnesses:
+    if coordinator.responding_witness_names and not coordinator.does_witness_respond(head.name):
         return {"work": [], "problem": "the head does not answer"}
     spec: SpecWithTimeout = {**head.spec, "env": {}, "timeout": timeout}
     try:

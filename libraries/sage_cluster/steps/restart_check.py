@@ -53,7 +53,7 @@ def prepare_restart(
     """
     context.config.check_no_conflicts()
     config, nodes = context.config.load(), context.nodes
-    if config.head.host in context.coordinator.responding_witness_names:
+    if context.coordinator.does_witness_respond(config.head.host):
         with suppress(SshError):
             nodes.download_token_if_missing(get_head_node(config))
     if not check:

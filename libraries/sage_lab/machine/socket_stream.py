@@ -20,6 +20,7 @@ class SocketStream:
         self._sender.sendall(text.encode())
 
     def read_lines(self, timeout: float) -> list[str]:
+        """Return the complete lines that arrive within ``timeout``. Raises ConnectionResetError at the output's end."""
         self._receiver.settimeout(max(timeout, 0.001))
         with suppress(TimeoutError):
             if not (chunk := self._receiver.recv(1 << 16)):

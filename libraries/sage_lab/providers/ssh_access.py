@@ -83,7 +83,7 @@ class MachineSshClient:
             return self._execute(user, command_line, argv, timeout, stdin)
 
     def start_connected(self, argv: Sequence[str]) -> socket.socket:
-        """Start a command as root, and return a socket for its input and output. Raises as `run` does."""
+        """Start a command as root, and return a socket for its input and output. Raises NodeStateError."""
         user, timeout = self._choose_user(root=True), self.login_settings.timeout
         command = self._wrap_with_timeout_and_sudo(argv, root=True, user=user, timeout=_MAX_CONNECTED_SECONDS)
         channel = self._open_channel(user, lambda transport: transport.open_session(timeout=timeout))

@@ -21,6 +21,6 @@ pathlib.Path(__file__).with_name("received").write_text(str(received))
 
 def test_a_duplicate_signal_does_not_force_robot_to_exit(tmp_path, monkeypatch):
     monkeypatch.setattr(robot_process, "SIGNAL_DEBOUNCE_SECONDS", 60)
-    (tmp_path / "twice.py").write_text(SIGNALS_TWICE)
-    status = robot_process.run_robot([], {**os.environ, "PYTHONPATH": str(tmp_path)}, runner_module="twice")
+    (tmp_path / "robot.py").write_text(SIGNALS_TWICE)
+    status = robot_process.run_robot([], {**os.environ, "PYTHONPATH": str(tmp_path)})
     assert (status, (tmp_path / "received").read_text()) == (robot_process.INTERRUPTED_EXIT_CODE, "[True, False]")

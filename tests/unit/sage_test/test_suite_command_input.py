@@ -55,7 +55,7 @@ def test_any_command_line_ends_without_a_traceback(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str, words: list[str], content: bytes
 ) -> None:
     monkeypatch.setattr("sage_test.running.run.run_robot", lambda *_, **__: 252)
-    monkeypatch.setattr("sage_test.running.run.run_suites_in_parallel", lambda *_: 252)
+    monkeypatch.setattr("sage_test.running.run.run_parts", lambda *_, **__: 252)
     monkeypatch.setattr(attempts, "rerun_failed_tests", lambda *_: 252)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "empty").mkdir(exist_ok=True)

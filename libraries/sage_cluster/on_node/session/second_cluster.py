@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 class SecondClusterError(CannotError):
     """The request is for a second cluster that cannot run beside the first, or for the first with an edited file."""
 
-    def __init__(self, message: str, advice: str) -> None:
+    def __init__(self, message: str, *, fix: str) -> None:
         super().__init__(message)
-        self.advice = advice
+        self.advice = fix
 
 
 def check_same_port(spec: NodeSpec) -> None:
@@ -31,7 +31,7 @@ def check_same_port(spec: NodeSpec) -> None:
         if is_other_port and not get_connection_error(host.strip("[]"), int(port), CONNECT_TIMEOUT_SECONDS):
             raise SecondClusterError(
                 f"a cluster on port {port} runs in {spec['temp_dir']}, and this file has the port {spec['head_port']}",
-                "for a second cluster, give head and worker a temp_dir of their own; "
+                fix="for a second cluster, give head and worker a temp_dir of their own; "
                 f"to manage the running one, set head.head_port to {port}",
             )
 
@@ -43,7 +43,7 @@ def check_not_running_elsewhere(spec: NodeSpec) -> None:
         if is_same_node and not raylet.session and raylet.gcs_address.endswith(f":{spec['head_port']}"):
             raise SecondClusterError(
                 f"Ray runs here for this head and port in {raylet.node_temp_dir}, and this file has {spec['temp_dir']}",
-                "to stop that cluster, set its temp_dir again; for a second cluster, choose other ports",
+                fix="to stop that cluster, set its temp_dir again; for a second cluster, choose other ports",
             )
 
 

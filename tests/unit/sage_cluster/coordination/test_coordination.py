@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination import lease as lease_module
 from sage_cluster.coordination.membership import Membership
-from sage_cluster.coordination.witnesses import get_witnesses
+from sage_cluster.coordination.witnesses import WitnessClient, get_witnesses
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.fingerprint import compute_settings_fingerprint
@@ -283,6 +284,29 @@ def test_the_head_moves_back_and_a_lost_one_can_be_forgotten(alice, nodes):
     assert "the former head new may still run" in alice.stop_cluster().warnings[0]
     assert alice.scale_cluster("remove", "new").success
     assert alice.stop_cluster().warnings == []
+
+
+@pytest.mark.parametrize("is_away", [False, True])
+def test_a_stop_names_the_work_if_the_head_answers_later_than_the_majority(
+    alice, nodes, witnesses, monkeypatch, is_away
+):
+    nodes.work.append({"kind": "job", "name": "train", "node": "a"})
+    nodes.away |= {"head"} if is_away else set()
+    is_asked_for, answer, responds_within = (
+        threading.Event(),
+        witnesses.sync_shared_state,
+        WitnessClient.responds_within,
+    )
+
+    def answer_late(node, *request):
+        if node.name == "head":
+            is_asked_for.wait(5)
+        return answer(node, *request)
+
+    monkeypatch.setattr(witnesses, "sync_shared_state", answer_late)
+    monkeypatch.setattr(WitnessClient, "responds_within", lambda *given: is_asked_for.set() or responds_within(*given))
+    warnings = "\n".join(alice.stop_cluster().warnings)
+    assert ("train" in warnings, "the head does not answer" in warnings) == (not is_away, is_away)
 
 
 @pytest.mark.parametrize("content", ["", "[1]", '{"format_version": 3, "entries": {"x": 1}}'])

@@ -185,7 +185,7 @@ def test_a_node_that_is_lost_during_a_rollback_keeps_its_release(
 @pytest.mark.slow
 def test_a_silent_node_is_given_up(node: Node, package: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(session, "HEARTBEAT_TIMEOUT_SECONDS", 0.3)
-    monkeypatch.setattr(session, "build_command_line", lambda *_: ["sleep", "60"])
+    monkeypatch.setattr(session, "build_command_line", lambda *_: ["sh", "-c", "cat > /dev/null; exit"])
     with pytest.raises(ConnectionLostError, match="no heartbeat"):
         node.deploy(package("hello"))
 
