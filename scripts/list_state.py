@@ -50,7 +50,7 @@ is renamed to `NAME.unreadable`. See [upgrading.md](upgrading.md#stored-files) f
 ## Files on a node
 
 `~/.sage/state/HOST-HASH/` serves the running Ray of one `temp_dir`. If the home directory is not writable, these
-files are in `temp_dir`.
+files are in `temp_dir`. The link `sage_cluster_node` in `temp_dir` names the node that uses it.
 
 | file | content |
 |---|---|

@@ -16,7 +16,6 @@ COUNT_NODES = "import ray; ray.init(); print('nodes', sum(node['Alive'] for node
 
 @pytest.fixture
 def cluster(config_manager):
-    config_manager.set("workers_ssh_hosts", "worker-1")
     with closing(ClusterManager(config_manager)) as cluster:
         yield cluster
         assert cluster.stop_cluster().success
@@ -48,11 +47,15 @@ def test_a_second_file_is_refused_at_once_or_starts_beside_the_first(lab, cluste
     assert (list_raylets(lab, "head"), cluster.status_cluster().healthy) == (raylets, True)
 
 
-def test_a_stop_that_would_miss_the_node_fails(lab, cluster, tmp_path):
-    assert cluster.head.start().success
-    with copy_file(cluster, tmp_path, head__temp_dir="/tmp/h2") as second:
-        assert "set its temp_dir again" in second.head.stop().message
+def test_a_stop_with_an_edited_copy_of_the_file_ends_the_node_or_fails(lab, cluster, tmp_path):
+    assert cluster.start_cluster().success
+    with copy_file(cluster, tmp_path, head__temp_dir="/tmp/h3", worker__temp_dir="/tmp/w3") as without_record:
+        assert "set its temp_dir again" in without_record.head.stop().message
     assert list_raylets(lab, "head")
+    (tmp_path / "other").mkdir()
+    with copy_file(cluster, tmp_path / "other", head__temp_dir="/tmp/h4") as with_record:  # the workers have it
+        assert (result := with_record.head.stop()).success, result.message
+    assert not list_raylets(lab, "head")
 
 
 def test_a_node_leaves_a_shared_directory_to_its_owner(lab, cluster):
@@ -71,12 +74,12 @@ def test_after_plain_ssh_rays_tools_reach_a_cluster_with_a_token(lab, cluster, t
     cluster.config.set("cluster.auth_token_path", str(tmp_path / "token"))
     assert cluster.start_cluster().success
     for node in ("head", "worker-1"):
-        assert "nodes 2" in lab.run(node, [sys.executable, "-c", COUNT_NODES], user="sage", timeout=90).stdout
+        assert "nodes 3" in lab.run(node, [sys.executable, "-c", COUNT_NODES], user="sage", timeout=90).stdout
     ray = str(Path(sys.executable).with_name("ray"))
     assert lab.run("worker-1", [ray, "health-check"], user="sage", timeout=90).returncode == 0
     info = cluster.cluster_info()
     client = [sys.executable, "-c", COUNT_NODES.replace("init()", f"init({info['ray_client']!r})")]
-    assert "nodes 2" in subprocess.check_output(["env", *shlex.split(info["client_variables"]), *client], text=True)
+    assert "nodes 3" in subprocess.check_output(["env", *shlex.split(info["client_variables"]), *client], text=True)
     assert (tmp_path / "token").read_text().strip() not in str(info)
     assert cluster.workers.stop_workers().success
     leftovers = ["/home/sage/.ray/auth_token", "/tmp/ray/ray_current_cluster"]

@@ -174,9 +174,10 @@ def _check_no_other_cluster(processes: Sequence[Process], spec: NodeSpec) -> Non
 
     Raises SecondClusterError if the stop would miss the node's raylet.
     """
-    if not processes and "head_port" in spec:
+    raylets = [process for process in processes if process.role == "raylet"]
+    if not raylets and "head_port" in spec:
         check_not_running_elsewhere(spec)
-    for raylet in (process for process in processes if process.role == "raylet"):
+    for raylet in raylets:
         raylet_head_host = get_environ_value(raylet.environ, HEAD_HOST_VARIABLE)
         is_head = spec["role"] == "head" and raylet.is_on_head  # even if this machine was renamed
         if is_head or raylet_head_host in ("", spec["cluster"]) or _may_be_same_host(raylet_head_host, spec["cluster"]):
