@@ -60,8 +60,8 @@ Create A Default Configuration For The Lab
 
 Turn The Token Off If Ray Is Too Old For One
     [Documentation]    Such a Ray is refused, until the file says that the cluster may be open.
-    ${variables}=    Get Driver Environment
-    IF    $variables    RETURN
+    ${release}=    Get Ray's Minor Release
+    IF    ${release} >= 52    RETURN
     Command Should Exit With    1    --config "${FILE}" start    install Ray 2.52 or newer    set cluster.auth to false
     Command Should Exit With    0    --config "${FILE}" config set cluster.auth false
 
@@ -75,18 +75,23 @@ Get Raylet Pids
     END
     RETURN    ${pids}
 
-Get Driver Environment
-    [Documentation]    Returns the token variables for a driver. Empty before Ray 2.52, which has no tokens.
+Get Ray's Minor Release
+    [Documentation]    Returns 52 for Ray 2.52, the first with tokens.
     ${python}=    Get Setting    head.python_path
     ${version}=    Run On Node    head    ${python} -c "from importlib.metadata import version; print(version('ray'))"
-    IF    int($version.split('.')[1]) < 52    RETURN    ${EMPTY}
-    RETURN    RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH=/tmp/ray_sage_head/sage_cluster_auth_token
+    RETURN    ${{ int($version.split('.')[1]) }}
+
+Get Driver Environment
+    [Documentation]    Returns the variable that a driver needs with a token. From Ray 2.61 on, it needs none.
+    ${release}=    Get Ray's Minor Release
+    RETURN    ${{ 'RAY_AUTH_MODE=token' if 52 <= $release < 61 else '' }}
 
 Starting Again Should Only Print The Login Instructions
     [Documentation]    The start prints the variables that a driver needs, or warns that the cluster has no token.
     ${before}=    Get Raylet Pids    head    worker-1
     ${variables}=    Get Driver Environment
-    VAR    ${advice}=    ${{ $variables or 'Ray requires no token' }}
+    ${release}=    Get Ray's Minor Release
+    VAR    ${advice}=    ${{ $variables if $release >= 52 else 'Ray requires no token' }}
     Command Should Exit With    0    --config "${FILE}" start    start cluster: done    ${advice}
     ${after}=    Get Raylet Pids    head    worker-1
     Should Be Equal    ${after}    ${before}    the second start replaced a raylet
@@ -113,13 +118,15 @@ Only Ray's Log Files Should Remain On Nodes
     END
 
 Standalone Script Should Run A Task On Nodes
-    [Documentation]    The program runs on the head with the variables that ``start`` names, and has to join the cluster
-    ...    without an address rather than start a Ray of its own.
+    [Documentation]    The program runs on each node with the variables that ``start`` names, and has to join the
+    ...    cluster without an address rather than start a Ray of its own.
     [Arguments]    @{nodes}
     ${python}=    Get Setting    head.python_path
     ${variables}=    Get Driver Environment
-    ${hosts}=    Run On Node    head    ${variables} ${python} -c "${TASK}"    user=sage    timeout=90 s
-    Should Contain    ${hosts}    ${{ str($nodes) }}
+    FOR    ${node}    IN    @{nodes}
+        ${hosts}=    Run On Node    ${node}    ${variables} ${python} -c "${TASK}"    user=sage    timeout=90 s
+        Should Contain    ${hosts}    ${{ str($nodes) }}
+    END
 
 Stop The New Cluster And Clean Up
     [Documentation]    Also checks that Ray's address file is gone, so that programs no longer look for the cluster.

@@ -218,13 +218,14 @@ Another Cluster Using The Same Temp Dir Is Left Alone
 
 Delayed Operation Does Not Override Another Operator's Stop Command
     [Documentation]    Two operators name the head differently, so they share no lease for the same worker. The first
-    ...    operator's command is delayed on that worker until the second operator's stop is running, and must give up.
+    ...    operator's programs for the lease and for the stop are delayed on that worker until the second operator's
+    ...    stop is running. Its stop must give up.
     [Setup]    The Cluster Is Running
     Given Slow Down Ray Shutdown On Node    worker-1
     And Configure    cluster.stop_timeout    8
     And Write A Second Configuration That Delays Commands On Node    worker-1
     And Start Background Operation    --config    ${OUTPUT DIR}/another.yaml    worker    stop
-    And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-1    test -e /home/sage/held-up
+    And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-1    test $(pgrep -cx slow-python) -ge 2
     When Start Background Operation    worker    stop    worker-1
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-1    ! pgrep -x raylet
     And Run On Node    worker-1    rm /home/sage/held-up

@@ -262,7 +262,7 @@
   subtle: true
 - name: an older program on a node ends a newer one
   file: on_node/session/node_lock.py
-  find: "_get_start_time_sort_key(newest_holder) > _get_start_time_sort_key(read_process_stat(os.getpid()))"
+  find: "_get_start_time_sort_key(newest_holder) > _get_start_time_sort_key(requester)"
   put: "False"
   harm: A start that was given up an hour ago, and hung in the network, breaks off the one that works.
   caught_by: field / Delayed Operation Does Not Override Another Operator's Stop Command

@@ -150,7 +150,7 @@ class NodeCall(Generic[ResponseT]):
         if not (program := self._pool.programs.get(self._key)) or not self._reserve(program):
             return False
         with suppress(ConnectionLostError):
-            self._request()
+            self._request(self._spec)
             if program.await_acceptance(self._number, self._patience):
                 return True
         self._abandon()
@@ -160,7 +160,7 @@ class NodeCall(Generic[ResponseT]):
         stream = self._start_program()
         with suppress(ConnectionLostError):  # the wait for the result explains why the program has ended
             has_prompted = self._program.await_prompt(self._patience)
-            self._request()
+            self._request({**self._spec, "is_first_request": True})
             self._program.give_input(self._number, stdin or "", is_last=stdin is not None)
             if has_prompted and self._is_shared:
                 self._pool.programs.offer(self._key, self._program)
@@ -190,10 +190,10 @@ class NodeCall(Generic[ResponseT]):
         self._reserve(Program(stream, ON_NODE, PROMPT, f"{ANSWER_PREFIX}{nonce}", PROCESS_NAME))
         return stream
 
-    def _request(self) -> None:
+    def _request(self, spec: Mapping[str, object]) -> None:
         query_idle_seconds = QUERY_IDLE_FRACTION * self._node.spec["answer_timeout"]
         idle_seconds = OPERATION_IDLE_SECONDS if self._pool.programs.is_holding else query_idle_seconds
-        self._program.request(self._number, [handle_request, self._function], self._spec, self._timeout, idle_seconds)
+        self._program.request(self._number, [handle_request, self._function], spec, self._timeout, idle_seconds)
 
     def _abandon(self) -> None:
         if hasattr(self, "_program"):

@@ -59,7 +59,7 @@ def with_node_lock(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer
 
     @wraps(command)
     def run_with_lock(spec: Spec) -> Answer:
-        with hold_node_lock(spec["temp_dir"], spec["name"]):
+        with hold_node_lock(spec["temp_dir"], spec["name"], is_first_request=spec.get("is_first_request", False)):
             return command(spec)
 
     return run_with_lock
@@ -76,7 +76,7 @@ def with_node_lock_unless_outdated(command: Callable[[Spec], Answer]) -> Callabl
     @wraps(command)
     def run_unless_outdated(spec: Spec) -> Answer:
         stop_mark.check_not_stopped_since_request(spec)
-        with hold_node_lock(spec["temp_dir"], spec["name"]):
+        with hold_node_lock(spec["temp_dir"], spec["name"], is_first_request=spec.get("is_first_request", False)):
             stop_mark.check_not_stopped_since_request(spec)
             return command(spec)
 
@@ -84,11 +84,13 @@ def with_node_lock_unless_outdated(command: Callable[[Spec], Answer]) -> Callabl
 
 
 @contextmanager
-def hold_node_lock(temp_dir: str, node_name: str = "") -> Iterator[None]:
+def hold_node_lock(temp_dir: str, node_name: str = "", *, is_first_request: bool = False) -> Iterator[None]:
     """Hold the lock for starting or stopping Ray in ``temp_dir``. Raises NodeBusyError.
 
     A process takes the lock by giving itself a special process name; see proc_pid_comm(5). Such a lock needs no file
     and disappears with the process. Processes of other users are ignored, so that they cannot interfere.
+
+    A program's first request is as old as the program, however long the login or Python's start has delayed it.
     """
     if _is_controller_disconnected():
         raise NodeBusyError("the controller of this command is gone; nothing was done")
@@ -96,14 +98,16 @@ def hold_node_lock(temp_dir: str, node_name: str = "") -> Iterator[None]:
     lock_name = _make_lock_process_name(temp_dir, node_name)
     PROCESS_NAME_FILE.write_text(lock_name)
     try:
-        _kill_older_lock_holders(lock_name, temp_dir)
+        _kill_older_lock_holders(
+            lock_name, temp_dir, read_process_stat(os.getppid() if is_first_request else os.getpid())
+        )
         yield
     finally:
         PROCESS_NAME_FILE.write_text(original_process_name)
 
 
-def _kill_older_lock_holders(lock_name: str, temp_dir: str) -> None:
-    """Kill any processes that hold the node lock and were started before this one.
+def _kill_older_lock_holders(lock_name: str, temp_dir: str, requester: ProcessStat | None) -> None:
+    """Kill any processes that hold the node lock and were started before ``requester``.
 
     The caller must first set its own process name to ``lock_name``. That order ensures that, of two simultaneous
     callers, at least one detects the other.
@@ -112,7 +116,7 @@ def _kill_older_lock_holders(lock_name: str, temp_dir: str) -> None:
     while holders := _find_other_lock_holders(lock_name):
         newest_holder = max(holders, key=_get_start_time_sort_key)
         if (
-            _get_start_time_sort_key(newest_holder) > _get_start_time_sort_key(read_process_stat(os.getpid()))
+            _get_start_time_sort_key(newest_holder) > _get_start_time_sort_key(requester)
             or time.monotonic() >= deadline
         ):
             raise NodeBusyError(
