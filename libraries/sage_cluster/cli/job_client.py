@@ -38,7 +38,7 @@ class JobClient:
     local_port: int
     timeout_seconds: float
     token: str = field(repr=False)
-    keep_job_files: Callable[[str], Sequence[SavedJobFiles]] = lambda _: ()
+    keep_job_files: Callable[[str, float], Sequence[SavedJobFiles]] = lambda *_: ()
 
     def run_ray_job_command(self, subcommand: str, *arguments: str) -> int:
         """Run a subcommand of `ray job`, and return its exit status. Of a traceback, only the error is printed."""
@@ -148,7 +148,12 @@ class JobClient:
                 fix=f"to end it, kill process {pid_and_host}",
             )
         if not matching_jobs:
-            raise NodeError(f"there is no submitted job '{name}'", where="head", fix="see 'sage-cluster job list'")
+            raise NodeError(
+                f"there is no submitted job '{name}'",
+                where="head",
+                fix="see 'sage-cluster job list'; Ray forgets its jobs when the head restarts, "
+                "but 'sage-cluster job logs' finds their saved output",
+            )
         return str(matching_jobs[-1]["submission_id"])
 
     def upload_archive(self, archive: Archive) -> str:

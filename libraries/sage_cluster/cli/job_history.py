@@ -59,7 +59,8 @@ def check_deletable(jobs: Sequence[Job], submission_ids: Collection[str], declar
             raise NodeError(
                 f"the job {name} has not ended, so nothing was deleted",
                 where="head",
-                fix=f"stop it first: sage-cluster job stop {name}",
+                fix=f"stop it first: sage-cluster job stop {name}; a job that no node has room for ends only when such "
+                "a node joins, or the head restarts",
             )
         if name in needed_ids:
             raise NodeError(

@@ -47,11 +47,11 @@ class Submission:
             return UNKNOWN_OUTCOME_EXIT_STATUS
         return exit_status
 
-    def name_written_files(self, client: JobClient) -> None:
+    def name_written_files(self, client: JobClient, job_seconds: float) -> None:
         """Have the files that the ended job wrote on the head kept, and print where they are."""
         scheme, _, archive = str(self.runtime_env.get("working_dir")).partition("://")
         with suppress(NodeError, SshError):  # the job's outcome stands, and the node's watch keeps them too
-            for place in client.keep_job_files(archive.removesuffix(".zip")) if scheme == "gcs" else ():
+            for place in client.keep_job_files(archive.removesuffix(".zip"), job_seconds) if scheme == "gcs" else ():
                 click.echo(f"files that the job wrote are on the head, in {place['path']}", err=True)
 
     def _needs_ray_client(self) -> bool:

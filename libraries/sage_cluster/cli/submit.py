@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 import sys
+import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -126,11 +127,12 @@ def submit(
     with open_job_client(call) as client:
         for path_reference, archive in archives:
             path_reference.set_value(client.upload_archive(archive))
+        submitted_at = time.monotonic()
         if exit_status := submission.send(client):
             sys.exit(exit_status)
         if not no_wait:
             exit_status = JobFollower(client, submission.id).report_outcome(print_output=True)
-            submission.name_written_files(client)
+            submission.name_written_files(client, time.monotonic() - submitted_at)
             sys.exit(exit_status)
     click.echo(f"To follow it: sage-cluster job logs --follow {submission.id}", err=True)
 

@@ -48,6 +48,10 @@ class LogTailResponse(TypedDict):
 
 
 class FinishedJobSpec(SpecWithTimeout):
-    """A request to keep the files that jobs wrote in the upload whose directory is named ``package``."""
+    """A request to keep the files that jobs wrote in the upload whose directory is named ``package``.
+
+    The job was submitted ``job_seconds`` ago.
+    """
 
     package: str
+    job_seconds: float

@@ -28,11 +28,12 @@ EMPTIED_DIRECTORIES = ("/tmp/", "/dev/shm/", "/run/")  # noqa: S108
 
 @runs_in("container or host")
 def keep_files_of_job(spec: FinishedJobSpec) -> JobFilesField:
-    """Make the files that jobs wrote in an upload outlive a boot, and return where they are."""
-    deadline = time.monotonic() + spec["timeout"]
+    """Make the files that jobs wrote in an upload outlive a boot. Return where they are, if this job wrote any."""
+    deadline, job_start = time.monotonic() + spec["timeout"], time.time() - spec["job_seconds"]
     for session, package in _list_uploads(spec):
         with suppress(OSError):
-            if package.name == spec["package"] and (paths := list_written_files(session, package, list_mount_points())):
+            paths = list_written_files(session, package, list_mount_points()) if package.name == spec["package"] else []
+            if any(os.path.getctime(path) > job_start for path in paths):
                 place = _copy(spec, session, paths, deadline) / package.relative_to(session)
                 return {
                     "job_files": [{"path": str(place), "bytes": sum(map(os.path.getsize, paths)), "is_complete": True}]

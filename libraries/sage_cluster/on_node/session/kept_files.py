@@ -34,12 +34,22 @@ def save_job_files(temp_dir: str, log_dir: str, timeout: float) -> None:
             with suppress(OSError):
                 target_dir.mkdir(parents=True, exist_ok=True)
                 move_job_files(source, target_dir / source.name, deadline)
+                if not source.exists():
+                    _take_over_name(target_dir / source.name, deadline)
         live_copies = {
             os.path.realpath(link) for link in glob.glob(f"{glob.escape(temp_dir)}/session_*/{COPIES_LINK_NAME}")
         }
         for parent in dict.fromkeys((temp_dir, str(target_dir))):
             ended = [path for path in list_job_file_dirs(parent) if os.path.realpath(path) not in live_copies]
             remove_older_copies(ended, deadline)
+
+
+def _take_over_name(copies: Path, deadline: float) -> None:
+    """Put a session's files in the place of its early copies, whose path the user has been told. Raises OSError."""
+    if (moved := copies.with_name(f"{copies.name}_001")).is_dir() and copies.is_dir():
+        remove_older_copies([str(copies), str(moved)], deadline)
+        if not copies.exists():
+            moved.rename(copies)
 
 
 def move_job_files(source: Path, destination: Path, deadline: float) -> None:

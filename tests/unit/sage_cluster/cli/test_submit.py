@@ -35,7 +35,7 @@ class Client:
     def upload_archive(self, archive):
         return f"gcs://{','.join(zipfile.ZipFile(io.BytesIO(archive.data)).namelist()[:-1])}"
 
-    def keep_job_files(self, _):
+    def keep_job_files(self, *_):
         return []
 
     def submit_job(self, request):

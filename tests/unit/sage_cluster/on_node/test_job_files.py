@@ -326,7 +326,8 @@ def test_links_and_holes_do_not_grow_and_an_unreadable_file_holds_back_no_other(
 @pytest.fixture
 def node(temp_dir, log_dir, monkeypatch):
     monkeypatch.setattr(early_copies, "EMPTIED_DIRECTORIES", (f"{temp_dir}/",))
-    return {"temp_dir": str(temp_dir), "log_dir": str(log_dir), "package": Path(PACKAGE).name, "timeout": 60}
+    directories = {"temp_dir": str(temp_dir), "log_dir": str(log_dir)}
+    return {**directories, "package": Path(PACKAGE).name, "timeout": 60, "job_seconds": 60}
 
 
 @pytest.mark.parametrize("is_one_disk", [True, False])
@@ -349,4 +350,9 @@ def test_early_copies_are_not_kept_twice_and_a_running_jobs_files_are_left(temp_
     early_copies.keep_files_of_idle_uploads(node, 60)
     assert read(log_dir / SAVED / PACKAGE) == {"model.bin": "weights"}
     remove_sessions(str(temp_dir), str(log_dir), 0)
-    assert [read(path / PACKAGE) for path in log_dir.iterdir()] == [{"model.bin": "weights"}]
+    assert {path.name: read(path / PACKAGE) for path in log_dir.iterdir()} == {SAVED: {"model.bin": "weights"}}
+
+
+def test_a_job_is_not_credited_with_the_files_of_an_earlier_one(temp_dir, node):
+    run_job(temp_dir, {f"{PACKAGE}/model.bin": "weights"})
+    assert early_copies.keep_files_of_job({**node, "job_seconds": 0}) == {}
