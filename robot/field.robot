@@ -218,8 +218,7 @@ Another Cluster Using The Same Temp Dir Is Left Alone
 
 Delayed Operation Does Not Override Another Operator's Stop Command
     [Documentation]    Two operators name the head differently, so they share no lease for the same worker. The first
-    ...    operator's programs for the lease and for the stop are delayed on that worker until the second operator's
-    ...    stop is running. Its stop must give up.
+    ...    operator's two programs are delayed on that worker until the second operator's stop runs, and must give up.
     [Setup]    The Cluster Is Running
     Given Slow Down Ray Shutdown On Node    worker-1
     And Configure    cluster.stop_timeout    8

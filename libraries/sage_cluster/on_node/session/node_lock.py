@@ -59,7 +59,7 @@ def with_node_lock(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer
 
     @wraps(command)
     def run_with_lock(spec: Spec) -> Answer:
-        with hold_node_lock(spec["temp_dir"], spec["name"], is_first_request=spec.get("is_first_request", False)):
+        with hold_node_lock(spec["temp_dir"], spec["name"], is_first_request="is_first_request" in spec):
             return command(spec)
 
     return run_with_lock
@@ -76,7 +76,7 @@ def with_node_lock_unless_outdated(command: Callable[[Spec], Answer]) -> Callabl
     @wraps(command)
     def run_unless_outdated(spec: Spec) -> Answer:
         stop_mark.check_not_stopped_since_request(spec)
-        with hold_node_lock(spec["temp_dir"], spec["name"], is_first_request=spec.get("is_first_request", False)):
+        with hold_node_lock(spec["temp_dir"], spec["name"], is_first_request="is_first_request" in spec):
             stop_mark.check_not_stopped_since_request(spec)
             return command(spec)
 

@@ -80,7 +80,9 @@ def test_a_python_that_is_too_old_says_so(tmp_path: Path) -> None:
     )
     answer = find_answer(run_there(tmp_path, ["python3"]).stdout, "00ff")
     assert answer
-    with pytest.raises(NodeError, match=r"the Python here is 3\.6\.8, and 3\.9 or later is required; let python_p"):
+    with pytest.raises(
+        NodeError, match=r"the Python here is 3\.6\.8, and 3\.9 or later is required\n  -> let python_p"
+    ):
         parse_answer(logs.read_log, answer, "worker-1")
 
 
