@@ -105,21 +105,23 @@ Secrets And Excluded Files Are Not Sent
     ...    file. A renamed file is sent. A dangling link in place of one node's configuration does no harm.
     Given Deploy The Example Project With Greeting Text    Hello
     And Run On Node    worker-1    ln -sf /nowhere ~/.sage/config.yaml    user=sage
-    And Configure    deploy.exclude    ["*.big", "!wanted*.log"]
+    And Configure    deploy.exclude    ["*.big", "!wanted*.pem"]
     And Write Project File    src/greeting/model.big    It is excluded.
-    And Write Project File    src/greeting/wanted.log    It is not, as other logs are.
+    And Write Project File    src/greeting/wanted.pem    It is asked for.
     And Write Project File    .git/info/exclude    mine.txt
     And Write Project File    src/greeting/mine.txt    Git ignores it in this clone alone.
     And Write Project File    src/greeting/notes.txt    ${{ "." * 1048560 + $private_key }}
     And Write Project File    src/greeting/.env    PASSWORD=secret
     ${project}=    Get Setting    deploy.project
     And Evaluate    os.symlink(".env", $project + "/src/greeting/settings")
-    When Deploy The Project
+    When Command Should Exit With    1    deploy    contains a private key    /src/greeting/notes.txt
+    And Write Project File    .git/info/exclude    mine.txt\nnotes.txt
+    And Deploy The Project
     Then The Operation Should Succeed
-    And Files Sent By The Deployment Should Be    site/greeting-1.0.dist-info/RECORD    site/greeting/wanted.log
-    When Evaluate    os.rename($project + "/src/greeting/wanted.log", $project + "/src/greeting/wanted-too.log")
-    Then Command Should Exit With    0    deploy    not in the package: src/greeting/notes.txt (contains a private key)
-    And Run On Node    worker-1    test -e ${GREETING}/wanted-too.log
+    And Files Sent By The Deployment Should Be    site/greeting-1.0.dist-info/RECORD    site/greeting/wanted.pem
+    When Evaluate    os.rename($project + "/src/greeting/wanted.pem", $project + "/src/greeting/wanted-too.pem")
+    Then Command Should Exit With    0    deploy    src/greeting/notes.txt (ignored by git)
+    And Run On Node    worker-1    test -e ${GREETING}/wanted-too.pem
     And Run On Node    worker-1    readlink ~/.sage/config.yaml | grep -Fx /nowhere    user=sage
 
 Rollback Restores The Previous Release

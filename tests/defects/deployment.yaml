@@ -13,9 +13,9 @@
   caught_by: deployment / Full Disk On One Node Does Not Block The Others
   subtle: true
 - name: secrets are packaged
-  file: deployment/source_tree.py
-  find: "if is_excluded_data_path or self._is_denylisted(relative_path):"
-  put: "if is_excluded_data_path:"
+  file: deployment/file_selection.py
+  find: "return DENYLISTED_REASON, False"
+  put: 'return "", True'
   harm: Passwords of a developer's machine lie on every node.
   caught_by: deployment / Only Changed Files Are Sent
   subtle: true
@@ -26,9 +26,9 @@
   harm: '`sage-cluster deploy --wait 60` refuses at once while another operation runs.'
   caught_by: configuration / Every Operation Supports The Wait Option
 - name: secrets whose names have capitals are packaged
-  file: deployment/never_packaged.py
-  find: ".match_file(path.lower())"
-  put: ".match_file(path)"
+  file: deployment/known_names.py
+  find: ".match(name.lower())"
+  put: ".match(name)"
   harm: Credentials.json and Passwords.txt are sent to all nodes.
   caught_by: deployment / Only Changed Files Are Sent
   subtle: true
@@ -40,9 +40,9 @@
   caught_by: deployment / The Project Is Deployed To A New Worker Before The Worker Joins
   subtle: true
 - name: a link to a file that is left out is packaged
-  file: deployment/source_tree.py
-  find: ' and target.relative_to(root.resolve()).as_posix() in selected_files'
-  put: ''
+  file: deployment/file_selection.py
+  find: 'reason = self._judge_link(name, reason, is_asked_for=is_asked_for)'
+  put: 'pass'
   harm: A link to .env carries the secrets to every node.
   caught_by: deployment / Secrets And Excluded Files Are Not Sent
   subtle: true

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from sage_cluster.config_manager import ConfigManager
+from sage_cluster.deployment.file_selection import UploadOptions
 from sage_cluster.deployment.source_tree import (
     SourceTree,
-    UploadOptions,
     make_upload_too_large_error,
     select_upload_files,
     summarize_omitted_paths,

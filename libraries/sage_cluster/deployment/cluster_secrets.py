@@ -42,4 +42,4 @@ class ClusterSecrets:
             with suppress(OSError):
                 if file.is_file() and TOKEN_PATTERN.fullmatch(token := file.read_text("ascii", "replace").strip()):
                     tokens.append(token.encode())
-        return cls(frozenset(Path(os.path.realpath(path)) for path in private_paths), tuple(tokens))
+        return cls(frozenset(Path(os.path.realpath(path)) for path in (*private_paths, *token_files)), tuple(tokens))

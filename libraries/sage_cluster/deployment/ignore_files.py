@@ -1,10 +1,12 @@
-"""Matches paths against the patterns in ``.gitignore`` and ``.rayignore`` files."""
+"""Matches paths against the patterns in ``.gitignore`` and ``.rayignore`` files, and asks git what it tracks."""
 
 from __future__ import annotations
 
 import codecs
 import os
 import re
+import shutil
+import subprocess
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -71,7 +73,8 @@ class IgnoreRules:
 
     def with_patterns(self, directory: Path, lines: Iterable[str]) -> IgnoreRules:
         """Return a copy of these rules with more patterns added. Invalid patterns are skipped, as in git."""
-        spec = compile_patterns(lines)
+        if not (spec := compile_patterns(lines)).patterns:
+            return self
         return IgnoreRules((*self.pattern_sets, (directory, tuple(str(each.pattern) for each in spec.patterns), spec)))
 
     def with_ignore_file(self, directory: Path, file_name: str) -> IgnoreRules:
@@ -144,3 +147,14 @@ def read_inherited_git_rules(root: Path) -> IgnoreRules:
             rules = rules.with_ignore_file(directory, ".gitignore")
     # If the repository ignores the whole directory, treat the directory as a separate project.
     return IgnoreRules() if rules.is_ignored(root, is_directory=True) else rules
+
+
+def list_tracked_paths(root: Path) -> set[str]:
+    """Return the files below ``root`` that git tracks, and their directories. There are none without a repository."""
+    if not (git := shutil.which("git")):
+        return set()
+    # Without a monitor, this command runs nothing that the repository names, so its owner does not matter.
+    options = ("-c", "core.fsmonitor=false", "-c", "safe.directory=*")
+    command = [git, *options, "ls-files", "-z", "--recurse-submodules"]
+    names = os.fsdecode(subprocess.run(command, cwd=root, capture_output=True, check=False).stdout).split("\0")
+    return {*names, *(name[: slash.start()] for name in names for slash in re.finditer("/", name))}

@@ -8,11 +8,12 @@ from functools import partial
 from pathlib import Path
 
 from sage_cluster.context import ClusterContext
+from sage_cluster.deployment.file_selection import DEPLOY_EXCLUDE_REASON
 from sage_cluster.deployment.package import NODE_CONFIG_FILE_NAME, Package, render_node_config
 from sage_cluster.deployment.packager import CONTROLLER_PROGRESS_LABEL, Packager
 from sage_cluster.deployment.platform import NodePlatform, check_versions_match_head
 from sage_cluster.deployment.session import NodeDeployer, NodeSession
-from sage_cluster.deployment.source_tree import DEPLOY_EXCLUDE_REASON, summarize_omitted_paths
+from sage_cluster.deployment.source_tree import summarize_omitted_paths
 from sage_cluster.errors import DeploymentError, NodeError, SageError
 from sage_cluster.model import NodeResult
 from sage_cluster.nodes.spec import RayNode, get_head_node

@@ -74,10 +74,7 @@ def test_what_is_left_out_of_the_package_is_reported_once(
     lines = [
         line for line in call("--config", config, "deploy", "--project", project).output.splitlines() if "(" in line
     ]
-    assert lines == [
-        "not in the package: .env (secret, cache or data)",
-        "not in the package: settings.txt (a link that points outside the package, or not a regular file)",
-    ]
+    assert lines == ["not in the package: .env, settings.txt (credential, cache or a tool's output)"]
 
 
 def test_nodes_that_are_not_reached_are_failures_that_name_them(config: Path, tmp_path: Path) -> None:

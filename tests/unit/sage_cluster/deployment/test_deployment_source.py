@@ -11,14 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from sage_cluster.deployment.source_tree import (
-    ACCESS_TOKEN_REASON,
-    BAD_LINK_OR_SPECIAL_FILE_REASON,
-    DENYLISTED_REASON,
-    GIT_IGNORED_REASON,
-    PRIVATE_KEY_REASON,
-    read_source_tree,
-)
+from sage_cluster.deployment.file_selection import DENYLISTED_REASON, GIT_IGNORED_REASON
+from sage_cluster.deployment.source_tree import read_source_tree
 from sage_cluster.errors import DeploymentError
 from tests.support.projects import lay_out
 from tests.support.upload_refusals import paste_refusal
@@ -81,11 +75,10 @@ def test_rules_of_the_repository_around_a_project_hold(tmp_path: Path) -> None:
         "secrets.yaml",
         "pkg/__pycache__/a.pyc",
         ".mypy_cache/x",
-        "pkg/run.log",
         ".venv/bin/python",
     ],
 )
-def test_secrets_caches_and_logs_stay_even_where_git_does_not_ignore_them(tmp_path: Path, name: str) -> None:
+def test_secrets_and_caches_stay_even_where_git_does_not_ignore_them(tmp_path: Path, name: str) -> None:
     tree = read_source_tree(lay_out(tmp_path, {"setup.py": "", name: "x"}))
     assert tree.files == ("setup.py",)
     (out,) = tree.omitted_paths
@@ -153,11 +146,8 @@ def test_a_private_key_is_known_by_its_content(tmp_path: Path) -> None:
         "putty.txt": "PuTTY-User-Key-File-3: ssh-ed25519\n",
     }
     lay_out(tmp_path, {"setup.py": "", **{f"pkg/{name}": text for name, text in keys.items()}})
-    tree = read_source_tree(tmp_path)
-    assert tree.files == ("setup.py",)
-    assert {(one.path, one.reason) for one in tree.omitted_paths} == {
-        (f"pkg/{name}", PRIVATE_KEY_REASON) for name in keys
-    }
+    assert paste_refusal(read_source_tree, tmp_path, "send") == []
+    assert set(paste_refusal(read_source_tree, tmp_path, "omit")) == {f"/pkg/{name}" for name in keys}
 
 
 def test_what_only_speaks_of_private_keys_goes(tmp_path: Path) -> None:
@@ -185,26 +175,30 @@ def test_links_out_of_the_tree_stay_if_git_ignores_them(tmp_path: Path) -> None:
     assert tree.files == (".gitignore", "in.py", "pkg/a.py", "setup.py")
     assert {(one.path, one.reason) for one in tree.omitted_paths} == {
         ("out.py", GIT_IGNORED_REASON),
-        ("there", BAD_LINK_OR_SPECIAL_FILE_REASON),
+        ("there/", GIT_IGNORED_REASON),
     }
 
 
-@pytest.mark.parametrize("secret", [".env", "pkg/key.txt", ".ssh/config"])
+@pytest.mark.parametrize("secret", [".env", ".ssh/config", ".venv/pip.conf"])
 def test_a_link_carries_no_secret_of_the_tree_by_another_name(tmp_path: Path, secret: str) -> None:
-    key = "-----BEGIN PRIVATE KEY-----\nMIIE\n"
-    lay_out(
-        tmp_path,
-        {"setup.py": "", "pkg/a.py": "", secret: key if "key" in secret else "x"},
-    )
-    git(tmp_path, "init", "--quiet")
+    lay_out(tmp_path, {"setup.py": "", "pkg/a.py": "", secret: "x"})
     (tmp_path / "pkg/settings.txt").symlink_to(tmp_path / secret)
     (tmp_path / "pkg/again.txt").symlink_to("settings.txt")
     (tmp_path / "pkg/none.txt").symlink_to("nowhere")
     tree = read_source_tree(tmp_path)
     assert tree.files == ("pkg/a.py", "setup.py")
-    links = {one.path: one.reason for one in tree.omitted_paths if one.path.startswith("pkg/") and one.path != secret}
-    assert links.keys() == {"pkg/settings.txt", "pkg/again.txt", "pkg/none.txt"}
-    assert set(links.values()) <= {BAD_LINK_OR_SPECIAL_FILE_REASON, PRIVATE_KEY_REASON}
+    assert {one.path for one in tree.omitted_paths} >= {"pkg/settings.txt", "pkg/again.txt", "pkg/none.txt"}
+
+
+def test_what_git_tracks_is_sent_although_a_pattern_matches_it(tmp_path: Path) -> None:
+    tracked = [".gitignore", "data/in/a.parquet", "setup.py", "x.log"]
+    others = [".env", "data/in/b.parquet", "data/c.csv", "data/skipped.csv", "y.log"]
+    lay_out(tmp_path, {**dict.fromkeys([*tracked, *others], ""), ".gitignore": "data/\n*.log"})
+    git(tmp_path, "init", "--quiet")
+    git(tmp_path, "add", "--force", *tracked, ".env", "data/skipped.csv")
+    git(tmp_path, "config", "core.fsmonitor", f"touch {tmp_path}/ran")
+    assert list(read_source_tree(tmp_path, ["skipped.csv"]).files) == tracked
+    assert not (tmp_path / "ran").exists()
 
 
 def test_the_digest_changes_with_content_name_and_mode_only(tmp_path: Path) -> None:
@@ -248,11 +242,11 @@ def test_tokens_and_environment_files_are_known_by_their_names(tmp_path: Path) -
     assert set(paste_refusal(read_source_tree, tmp_path, "omit")) == {f"/{name}" for name in secrets.split()}
 
 
-def test_an_access_token_is_known_by_its_content(tmp_path: Path) -> None:
-    token = "hf_" + string.ascii_letters[:34]
-    files = {"notes.txt": token, "run.sh": f"export HF={token}\n", "asked.txt": token, "sample.txt": "hf_" + "x" * 34}
-    tree = read_source_tree(lay_out(tmp_path, {"setup.py": "", **files}), ["!asked.txt"])
-    assert {(one.path, one.reason) for one in tree.omitted_paths} == {
-        ("notes.txt", ACCESS_TOKEN_REASON),
-        ("run.sh", ACCESS_TOKEN_REASON),
-    }
+@pytest.mark.parametrize("padding", [0, (1 << 20) - 9, 3 << 20])
+@pytest.mark.parametrize("name", ["notes.txt", "train.py", "shard.jsonl"])
+def test_an_access_token_refuses_the_upload_whatever_its_file(tmp_path: Path, name: str, padding: int) -> None:
+    text = f'{" " * padding}"one line\\nhf_{string.ascii_letters[:34]}"'
+    lay_out(tmp_path, {"setup.py": "", name: text, "sample.txt": "hf_" + "x" * 34, ".rayignore": "!*.*"})
+    assert paste_refusal(read_source_tree, tmp_path, "send") == []
+    assert name in read_source_tree(tmp_path, [f"!{name}"]).files
+    assert paste_refusal(read_source_tree, tmp_path, "omit") == [f"/{name}"]

@@ -4,7 +4,8 @@ import subprocess
 
 import pytest
 
-from sage_cluster.deployment.source_tree import UploadOptions, select_upload_files
+from sage_cluster.deployment.file_selection import UploadOptions
+from sage_cluster.deployment.source_tree import select_upload_files
 from sage_cluster.errors import DeploymentError
 from tests.support.projects import lay_out
 

@@ -12,7 +12,8 @@ from click.testing import CliRunner
 from sage_cluster import ConfigManager
 from sage_cluster.cli.main import main
 from sage_cluster.deployment.archive import pack_archive
-from sage_cluster.deployment.source_tree import UploadOptions, read_source_tree, select_upload_files
+from sage_cluster.deployment.file_selection import UploadOptions
+from sage_cluster.deployment.source_tree import read_source_tree, select_upload_files
 from sage_cluster.errors import DeploymentError
 from sage_cluster.steps.declared_work import pack_declared_workloads
 from tests.support.projects import lay_out
@@ -48,10 +49,7 @@ def test_a_pasted_line_decides_on_its_path_only(tmp_path, name, action):
 
 
 @pytest.mark.parametrize("action", ["send", "omit"])
-@pytest.mark.parametrize(
-    "name",
-    ["results/1/a.csv", "logs/a.log", "build/model.so", "dist/index.html", "dem.asc", "token/a.txt", "tokens.json"],
-)
+@pytest.mark.parametrize("name", ["dem.asc", "token/a.txt", "tokens.json"])
 def test_a_name_alone_omits_nothing(tmp_path, name, action):
     paste_refusal(select, lay_out(tmp_path, {name: ""}), action)
     assert select(tmp_path) == ({name} if action == "send" else set())
@@ -76,16 +74,29 @@ def test_a_link_to_an_ignored_file_is_refused(tmp_path):
     assert select(tmp_path) == {"latest.csv"}
 
 
-def test_sending_all_that_is_offered_sends_no_certain_secret(tmp_path):
+def test_sending_all_that_is_offered_sends_no_certain_secret_and_nothing_ignored(tmp_path):
     token, key = "hf_" + string.ascii_letters[:34], "-----BEGIN PRIVATE KEY-----\nMIIE\n"
-    files = {".env": "", "hf_token.txt": token, "deploy_rsa": key, "results/.env": "", "results/db_password.txt": ""}
-    app = lay_out(tmp_path / "app", {**files, "results/a.csv": ""})
+    files = {".env": "", "hf_token.txt": token, "deploy_rsa": key, "keys.db": key, ".gitignore": "private.*"}
+    shards = {"a.py", "all/1.parquet", "all/2.parquet", "some/1.parquet"}
+    app = lay_out(tmp_path / "app", {**files, **dict.fromkeys([*shards, "some/private.parquet"], "")})
     lay_out(tmp_path, {".aws/config": "", "prod.env": "", "notes": token})
     for number, target in enumerate([".aws", ".aws/config", "prod.env", "notes"]):
         (app / f"link{number}").symlink_to(tmp_path / target)
-    assert paste_refusal(select, app, "send") == ["!/results/"]
-    assert paste_refusal(select, app, "omit") == ["/results/db_password.txt"]
-    assert select(app) == {"results/a.csv"}
+    assert paste_refusal(read_source_tree, app, "send") == ["!/all/*.parquet", "!/some/1.parquet"]
+    assert paste_refusal(read_source_tree, app, "omit") == ["/deploy_rsa", "/hf_token.txt", "/keys.db", "/link3"]
+    assert set(read_source_tree(app).files) == {*shards, ".gitignore", ".rayignore"}
+
+
+def test_a_link_within_the_upload_stands_for_the_files_that_are_sent(tmp_path):
+    files = dict.fromkeys(["runs/1/a", "runs/1/.env", "runs/1/b.tmp", "runs/1/big", "docs/c"], "")
+    lay_out(tmp_path, {**files, ".gitignore": "/runs/1/b.tmp", ".rayignore": "/latest/big"})
+    (tmp_path / "latest").symlink_to("runs/1")
+    (tmp_path / "runs/1/docs").symlink_to("../../docs")
+    copies = {"latest/a", "latest/docs/c", "runs/1/docs/c"}
+    assert select(tmp_path) == {"runs/1/a", "runs/1/big", "docs/c", *copies}
+    (tmp_path / "docs/back").symlink_to("../runs")
+    assert paste_refusal(select, tmp_path, "send") == []
+    assert "/docs/back" in paste_refusal(select, tmp_path, "omit")
 
 
 @pytest.mark.parametrize("decision", [".gitignore", ".rayignore", "ray_excludes", "exclude"])
@@ -100,36 +111,30 @@ def test_a_decision_of_the_user_is_not_questioned(tmp_path, decision):
     assert set(select_upload_files(app, options).files) - {decision} == {"a.py"}
 
 
-@pytest.mark.parametrize("results", ["output.xml", "try/try.robot", "monday/output.xml", "README.md"])
-def test_an_ordinary_project_is_not_refused(tmp_path, results):
-    files = f"a.py .env ca.pem a.pyc build/lib/a.py dist/a.whl logs/.gitkeep __pycache__/a.pyc results/{results}"
-    app = lay_out(tmp_path / "app", dict.fromkeys(files.split(), ""))
+def test_an_ordinary_project_is_not_refused(tmp_path):
+    sent = """a.py datasets/__init__.py data/a.csv logs/a.log dist/index.html build/model.so results/scores.csv
+        .github/workflows/secrets_scan.yml""".split()  # noqa: SIM905
+    omitted = [".env", "ca.pem", "a.pyc", "build/lib/a.py", "build/bdist.x/a", "__pycache__/a.pyc", "results/try/a"]
+    app = lay_out(tmp_path / "app", dict.fromkeys([*sent, *omitted], ""))
     lay_out(tmp_path, {"python/pyvenv.cfg": "", "modules/a.js": ""})
     links = {".venv": "../modules", "env": "../python", "node_modules": "../modules", ".#a.py": "me@host.12:34"}
-    for name, target in {**links, "self": "self"}.items():
+    for name, target in {**links, "self": "self", "debug-core.log": "../modules/a.js"}.items():
         (app / name).symlink_to(target)
     os.mkfifo(app / "pipe")
-    assert select(app) == set(read_source_tree(app).files) == {"a.py"}
-
-
-def test_the_output_of_a_test_run_hides_no_results_of_the_user(tmp_path):
-    lay_out(tmp_path, {"results/try/output.xml": "", "results/scores.csv": ""})
-    assert paste_refusal(select, tmp_path, "omit") == ["/results/"]
+    assert select(app) == set(read_source_tree(app).files) == set(sent)
 
 
 @pytest.mark.parametrize("directory", ["results", "results/monday"])
 @pytest.mark.parametrize("name", ["scores.csv", "run-1/model.bin"])
-def test_a_users_file_beside_robots_output_is_not_omitted(tmp_path, directory, name):
+def test_a_users_file_beside_robots_output_is_sent(tmp_path, directory, name):
     output = {"output.xml": '<?xml version="1.0"?>\n<robot generator="Robot">', "log.html": "", "jobs/a.txt": ""}
-    lay_out(tmp_path / directory, output)
-    assert select(tmp_path) == set()
-    lay_out(tmp_path / directory, {name: ""})
-    assert paste_refusal(select, tmp_path, "omit") == ["/results/"]
+    lay_out(tmp_path / directory, {**output, name: ""})
+    assert select(tmp_path) == {f"{directory}/{name}"}
 
 
-def test_a_users_own_output_xml_is_not_omitted(tmp_path):
-    lay_out(tmp_path, {"results/output.xml": "<scores/>"})
-    assert paste_refusal(select, tmp_path, "omit") == ["/results/"]
+def test_what_only_looks_like_a_tools_output_is_sent(tmp_path):
+    files = {"results/output.xml": "<scores/>", "build/lib/libfast.so": ""}
+    assert select(lay_out(tmp_path, files)) == set(files)
 
 
 def test_a_long_refusal_is_cut_and_every_path_gets_its_turn(tmp_path):

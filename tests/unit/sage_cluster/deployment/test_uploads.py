@@ -27,9 +27,9 @@ def test_a_home_directory_keeps_its_secrets(tmp_path, monkeypatch):
     files = {"t": own, "copy.py": f"T = '{own}'", ".sage/tokens/1": other, "notes": other, ".ssh/k": "", ".bashrc": ""}
     files |= {"c.yaml": "cluster: {auth_token_path: ~/t}", "c.journal.jsonl": "", "py/pyvenv.cfg": "", "job.py": ""}
     config = ConfigManager(lay_out(tmp_path, files) / "c.yaml")
-    archive = pack_archive(tmp_path, config)
-    assert names(archive) == set(read_source_tree(tmp_path, config=config).files) == {"job.py"}
-    assert "copy.py, notes, t (contains a cluster's token)" in archive.omission_summary
+    (tmp_path / ".rayignore").write_text("!copy.py")
+    assert paste_refusal(lambda root: pack_archive(root, config), tmp_path, "omit") == ["/copy.py", "/notes"]
+    assert names(pack_archive(tmp_path, config)) == set(read_source_tree(tmp_path, config=config).files) == {"job.py"}
     assert not names(pack_archive(tmp_path / ".sage"))
 
 
