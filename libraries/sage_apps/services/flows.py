@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
 from http.cookies import SimpleCookie
 
 from sage_apps.services.probe import Response
+from sage_cli.secrets import Secrecy, judge_secrecy
 from sage_harness.redaction import register_secret
 
 COOKIES_FIELD, HEADER_FIELD_PREFIX = "cookies", "header."
-_CREDENTIAL_FIELD_PATTERN = re.compile(r"(token|secret|password|api[-_]?key|cookies?|session([-_]?id)?|jwt)$", re.I)
 MIN_GUESSED_SECRET_LENGTH = 8
 """A shorter value, such as that of the cookie ``lang=en``, is masked only if it is named as a secret."""
 AnswerKey = tuple[object, ...]
@@ -45,16 +44,15 @@ class KeptAnswers:
 
     def mask_secrets(self, response: Response) -> None:
         """Mask the secret fields of a response in all later output, and those that are named like credentials."""
-        for name in self.secret_fields | set(filter(_CREDENTIAL_FIELD_PATTERN.search, self.used_fields)):
+        guessed_fields = {name for name in self.used_fields if is_secret_field(name, read_field(response, name) or "")}
+        for name in self.secret_fields | guessed_fields:
             register_secret(read_field(response, name) or "")
         if not self.used_fields and not self.secret_fields:
             return
         # If a secret's field is misspelt, the error shows the body.
         is_secret_missing = any(read_field(response, name) is None for name in self.secret_fields)
         hides_all = is_secret_missing and response.status < HTTPStatus.MULTIPLE_CHOICES
-        strings = [
-            text for name, text in response.list_json_strings() if hides_all or _CREDENTIAL_FIELD_PATTERN.search(name)
-        ]
+        strings = [text for name, text in response.list_json_strings() if hides_all or judge_secrecy(name, text)]
         for text in (*strings, *_read_cookies(response).values()):
             register_secret(text if len(text) >= MIN_GUESSED_SECRET_LENGTH else "")
 
@@ -96,3 +94,9 @@ def read_field(response: Response, name: str) -> str | None:
 def _read_cookies(response: Response) -> dict[str, str]:
     cookies = (SimpleCookie(text.partition(";")[0]) for name, text in response.headers if name.lower() == "set-cookie")
     return {name: morsel.coded_value for cookie in cookies for name, morsel in cookie.items()}
+
+
+def is_secret_field(name: str, text: str) -> bool:
+    """Return whether a field's value is to be masked wherever it occurs. A short one may be an ordinary word."""
+    is_distinct = len(text) >= MIN_GUESSED_SECRET_LENGTH or judge_secrecy(name) is Secrecy.CERTAIN
+    return is_distinct and bool(judge_secrecy(name, text))

@@ -10,10 +10,10 @@ import re
 from collections.abc import Mapping
 
 from sage_apps.services.placeholders import ENV_PLACEHOLDER_PREFIX, find_placeholder_names
+from sage_cli.secrets import Secrecy, judge_secrecy
 from sage_harness.redaction import register_secret
 
 _HEADER_SEPARATOR = re.compile(r"[\r\n]+|;\s*(?=[\w-]+:)")
-_CREDENTIAL_HEADER_PATTERN = re.compile(r"(authorization|cookie|token|secret|password|api[-_]?key)$", re.IGNORECASE)
 
 
 def parse_headers(text: str) -> dict[str, str]:
@@ -28,7 +28,7 @@ def parse_headers(text: str) -> dict[str, str]:
         name, value = match[1].title(), match[2]
         if name in headers:
             raise ValueError(f"the header {name} is given twice; join its values with a comma")
-        if _CREDENTIAL_HEADER_PATTERN.search(name) and not find_placeholder_names(value):
+        if _is_credential(name, value) and not find_placeholder_names(value):
             raise ValueError(
                 f"the value of the header {name} would appear in logs; "
                 "put it in an environment variable, and write {{env.NAME}} in its place"
@@ -37,9 +37,15 @@ def parse_headers(text: str) -> dict[str, str]:
     return headers
 
 
+def _is_credential(name: str, value: str) -> bool:
+    """Return whether a header is a credential, also if its value is short. A server takes it for one."""
+    secrecy = judge_secrecy(name, value)
+    return bool(secrecy) and Secrecy.CERTAIN in (secrecy, judge_secrecy(name))
+
+
 def find_credential_placeholders(headers: Mapping[str, str]) -> list[str]:
     """Return the names of the placeholders in headers such as Authorization. Their values are secret."""
-    return find_placeholder_names(*(text for name, text in headers.items() if _CREDENTIAL_HEADER_PATTERN.search(name)))
+    return find_placeholder_names(*(text for name, text in headers.items() if judge_secrecy(name)))
 
 
 def load_env_secrets(*texts: str) -> dict[str, str]:

@@ -11,7 +11,7 @@ from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
 
-from sage_apps.services.flows import KeptAnswers, choose_answers
+from sage_apps.services.flows import KeptAnswers, choose_answers, is_secret_field
 from sage_apps.services.headers import find_credential_placeholders, load_env_secrets, parse_headers
 from sage_apps.services.placeholders import (
     ENV_PLACEHOLDER_PREFIX,
@@ -44,7 +44,6 @@ REQUEST_SETTING_NAMES = (
     "read_back",
 )
 """The arguments of `Serve Application` that are also columns of a requests file."""
-_SECRET_COLUMN_PATTERN = re.compile(r"(password|passphrase|secret|api[-_ ]?key)$", re.IGNORECASE)
 MIN_TYPO_SIMILARITY = 0.8
 FORM_CONTENT_TYPE = "application/x-www-form-urlencoded"
 UNIQUE_VALUE_LOWER_BOUND = 10**14
@@ -105,7 +104,7 @@ class RequestTemplate:
         data_columns = list(next(iter(data_rows.values()), {}))
         secret_names = {
             *split_comma_separated(settings["secret"]),
-            *filter(_SECRET_COLUMN_PATTERN.search, data_columns),
+            *(name for row in data_rows.values() for name, text in row.items() if is_secret_field(name, text)),
         }
         self.answers = KeptAnswers(self.name, secret_names - set(data_columns))
         self._sources, borrowed_names = self._link_to(earlier_templates)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -12,11 +11,18 @@ from urllib.parse import unquote
 from robot.api import logger
 
 from sage_apps.observers.advice import KEEPALIVE_ENV_VAR
-from sage_cli.literal_secrets import MIN_SECRET_LENGTH, URL_PASSWORD_PATTERN, find_literal_secrets
+from sage_cli.secrets import (
+    MIN_SECRET_LENGTH,
+    PLACEHOLDER_PATTERN,
+    URL_PASSWORD_PATTERN,
+    Secrecy,
+    fill_placeholders,
+    judge_secrecy,
+    read_named_secrets,
+)
 from sage_harness.redaction import list_printed_forms, mask_secrets, register_secret
 
 VARIABLES_READ_BY_LAB = frozenset({"PATH", "PYTHONPATH", KEEPALIVE_ENV_VAR})
-_PLACEHOLDER_PATTERN = re.compile(r"\{\{ *env\.(\w[\w.-]*) *\}\}")
 _MISTYPED_PLACEHOLDER_PATTERN = re.compile(r"\{\{ *env[^a-z}]|\{ *env\.", re.IGNORECASE)
 
 
@@ -30,25 +36,26 @@ class Secrets:
     @classmethod
     def load(cls, environment: Mapping[str, str]) -> Self:
         """Read the secrets, and mask them in all later output. Raises ValueError if one is unset or unusable."""
-        values = {
-            source: _read_secret(source, name)
-            for name, text in environment.items()
-            for source in _PLACEHOLDER_PATTERN.findall(text)
-        }
+        values = read_named_secrets(environment)
+        if short := [source for source, value in values.items() if len(value.strip()) < MIN_SECRET_LENGTH]:
+            raise ValueError(
+                f"the environment variable {short[0]} has fewer than {MIN_SECRET_LENGTH} characters, too few to be "
+                "masked; choose a longer secret, or write the value itself"
+            )
         parts = {part for value in values.values() for part in _list_revealing_parts(value)}
         for part in parts:
             register_secret(part)
         return cls(values, frozenset(form for part in parts for form in list_printed_forms(part)))
 
     def fill(self, text: str) -> str:
-        return _PLACEHOLDER_PATTERN.sub(lambda match: self.values[match[1]], text)
+        return fill_placeholders(text, self.values)
 
     def mask(self, text: str) -> str:
         return mask_secrets(text, self.printed_forms)
 
 
 def names_secret(text: str) -> bool:
-    return bool(_PLACEHOLDER_PATTERN.search(text))
+    return bool(PLACEHOLDER_PATTERN.search(text))
 
 
 def refuse_secret_in(name: str, text: str) -> None:
@@ -60,7 +67,7 @@ def refuse_secret_in(name: str, text: str) -> None:
 def refuse_literal_secrets(environment: Mapping[str, str]) -> None:
     """Raise ValueError for a value that looks like a secret, and is long enough to be passed as one."""
     for name, text in environment.items():
-        if not all(map(names_secret, find_literal_secrets(name, text))):
+        if judge_secrecy(name, text) is Secrecy.CERTAIN:
             raise ValueError(
                 f"{name} looks like a secret, and its value would appear in results and command lines; "
                 f"export it, and write {name}={{{{env.{name}}}}}"
@@ -72,24 +79,8 @@ def check_environment(environment: Mapping[str, str]) -> None:
     refuse_literal_secrets(environment)
     for name, text in environment.items():
         assignment = f"{name}={{{{env.{name}}}}}"
-        if _MISTYPED_PLACEHOLDER_PATTERN.search(_PLACEHOLDER_PATTERN.sub("", text)):
+        if _MISTYPED_PLACEHOLDER_PATTERN.search(PLACEHOLDER_PATTERN.sub("", text)):
             logger.warn(f"the braces in {name} reach the application as they are; write a secret as {assignment}")
-
-
-def _read_secret(source: str, name: str) -> str:
-    value = os.environ.get(source, "")
-    if not value.strip():
-        raise ValueError(
-            f"the application's {name} needs the environment variable {source}, which is unset or empty; export it"
-        )
-    if len(value.strip()) < MIN_SECRET_LENGTH:
-        raise ValueError(
-            f"the environment variable {source} has fewer than {MIN_SECRET_LENGTH} characters, too few to be masked; "
-            f"choose a longer secret, or write the value itself in {name}"
-        )
-    if value.encode(errors="replace").decode() != value:
-        raise ValueError(f"the environment variable {source} is not UTF-8 text; encode it, for example as base64")
-    return value
 
 
 def _list_revealing_parts(value: str) -> set[str]:

@@ -90,9 +90,9 @@ def submit(
 ) -> None:
     """Run a job on the cluster and stream its output.
 
-    Uses Ray's Jobs API through an SSH tunnel. Secrets, caches and files in .gitignore or .rayignore are not
-    uploaded; `!NAME` in .rayignore includes a file. A link or a name that only suggests a secret is refused until
-    .rayignore decides on it. The limit is 100 MiB after compression.
+    Uses Ray's Jobs API through an SSH tunnel. Credentials, caches and what git ignores are not uploaded; .rayignore
+    overrides that. The limit is 100 MiB after compression. In the runtime environment's env_vars, {{env.NAME}} gives
+    the job a secret from your own variable.
 
     Exits with 0 if the job succeeds, 1 if it fails, and 4 if it is stopped. A lost connection is made again; if that
     fails, the status is 3, and the job may still run.
@@ -108,13 +108,14 @@ def submit(
     from sage_cluster.cli.job_client import open_job_client
     from sage_cluster.cli.job_outcome import SUBMISSION_MARKER_KEY, JobFollower
     from sage_cluster.cli.job_submission import Submission
-    from sage_cluster.deployment.exposed_secrets import refuse_exposed_secrets
+    from sage_cluster.deployment.job_secrets import add_secrets_modules, refuse_exposed_secrets
 
     if len(arguments) == 1 and " " in arguments[0] and not os.path.lexists(Path(working_dir or ".", arguments[0])):
         arguments = ("sh", "-c", *arguments)  # Ray would treat the whole line as a program name
     job_runtime_env = _read_runtime_env(runtime_env, runtime_env_json)
-    job = {"entrypoint": " ".join(arguments), "runtime_env": job_runtime_env}
-    refuse_exposed_secrets({"serve": None, "jobs": {"": job}}, runtime_env or "submit")
+    work = {"serve": None, "jobs": {"": {"entrypoint": " ".join(arguments), "runtime_env": job_runtime_env}}}
+    refuse_exposed_secrets(work, runtime_env or "submit")
+    add_secrets_modules(work)
     if not no_upload:
         job_runtime_env["working_dir"] = working_dir or job_runtime_env.get("working_dir") or "."
     archives = _pack_directories(call, job_runtime_env)
@@ -158,7 +159,8 @@ def _pack_directories(call: CliInvocation, runtime_env: dict[str, Any]) -> list[
 
     Single files, such as wheels, are not packed, because Ray uploads them itself.
     """
-    from sage_cluster.deployment.archive import pack_archive
+    from sage_cluster.deployment.archive import Archive, pack_archive
+    from sage_cluster.deployment.job_secrets import SECRETS_MODULE_PREFIX, pack_secrets_module
     from sage_cluster.on_node.declared_work.work_paths import find_path_references
 
     archives = []
@@ -166,7 +168,9 @@ def _pack_directories(call: CliInvocation, runtime_env: dict[str, Any]) -> list[
         if not (path_reference.refers_to_code and path_reference.is_controller_path):
             continue
         path, is_py_module = Path(path_reference.value).expanduser(), path_reference.field == "py_modules"
-        if path.is_dir():
+        if is_py_module and path_reference.value.startswith(SECRETS_MODULE_PREFIX):
+            archives.append((path_reference, Archive(pack_secrets_module(path_reference.value, "submit"))))
+        elif path.is_dir():
             archive = pack_archive(path, call.config_manager, runtime_env.get("excludes") or [], is_module=is_py_module)
             for line in archive.omission_summary:
                 click.secho(f"not uploaded from {path.absolute()}: {line}", fg="yellow", err=True)

@@ -10,7 +10,12 @@ from typing import Any
 
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.deployment.archive import Archive, pack_archive
-from sage_cluster.deployment.exposed_secrets import refuse_exposed_secrets
+from sage_cluster.deployment.job_secrets import (
+    SECRETS_MODULE_PREFIX,
+    add_secrets_modules,
+    pack_secrets_module,
+    refuse_exposed_secrets,
+)
 from sage_cluster.deployment.requirements import read_requirement_lines
 from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.declared_work.work_paths import PACKAGE_URI_PREFIX, PathReference, find_path_references
@@ -38,12 +43,14 @@ def pack_workload_files(
     previous upload.
 
     This restriction is for security: ``effective_work_settings`` may come from remote nodes, which must not be able to
-    request arbitrary local files.
+    request arbitrary local files or variables.
 
     Raises ConfigError or DeploymentError.
     """
     refuse_exposed_secrets(effective_work_settings, str(config.path))
-    packed_work = PackedWorkloads(deepcopy(effective_work_settings))
+    packed_work, local_work_settings = PackedWorkloads(deepcopy(effective_work_settings)), deepcopy(local_work_settings)
+    for work in (packed_work.work_settings, local_work_settings):
+        add_secrets_modules(work)
     local_references = find_path_references(local_work_settings)
     for key, reference in find_path_references(packed_work.work_settings).items():
         local_reference = local_references.get(key)
@@ -52,6 +59,11 @@ def pack_workload_files(
         base_dir = _get_workload_base_dir(config, key[0])
         if not local_reference.refers_to_code:
             reference.set_value(_read_requirements_file(base_dir, local_reference))
+            continue
+        if reference.value.startswith(SECRETS_MODULE_PREFIX):
+            archive = Archive(pack_secrets_module(reference.value, str(config.path)))
+            packed_work.archives[config.path, reference.value, True] = archive
+            reference.set_value(PACKAGE_URI_PREFIX + archive.name)
             continue
         path = base_dir / Path(local_reference.value).expanduser()
         excludes = local_reference.runtime_env.get("excludes") or []

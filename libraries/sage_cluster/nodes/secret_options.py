@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from sage_cli.literal_secrets import URL_PASSWORD_PATTERN
+from sage_cli.secrets import URL_PASSWORD_PATTERN
 
 
 def find_secret_options(ray_args: Sequence[str]) -> list[str]:

@@ -8,6 +8,7 @@ import json
 import logging
 import time
 from collections.abc import Sequence
+from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
 from sage_cluster.config.definition import JOB_AND_SERVE_SECTIONS, extract_jobs_and_applications
@@ -16,6 +17,7 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, WORK_DIGEST_KEY
 from sage_cluster.coordination.shared_config import SharedConfig
+from sage_cluster.deployment.job_secrets import add_secrets_modules
 from sage_cluster.errors import ConfigError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import get_head_node
@@ -133,7 +135,7 @@ class DeclaredWork:
             fallback_workloads = {"serve": None, "jobs": {}}
         if fallback_workloads["serve"]:
             ApplicationPinner(self._context).pin_if_nodes_differ()
-        return self._submit_workloads_to_head(fallback_workloads, is_restore=True)
+        return self._submit_workloads_to_head(_with_secrets_modules(fallback_workloads), is_restore=True)
 
     def poll_and_retry_failed_jobs(
         self, *, reported_run_ids: Sequence[str] = (), run_ids_to_retry: Sequence[str] = ()
@@ -212,9 +214,10 @@ class DeclaredWork:
     def _submit_workloads_to_head(self, workloads: dict[str, Any], *, is_restore: bool) -> list[WorkStatus]:
         config = self._context.config.load()
         head, timeout = get_head_node(config), config.work.timeout
+        recorded = self._get_recorded_workloads()
         workloads_json_by_env_key = {
             WORK_CONFIG_FILE_NAME: _serialise_without_retry_limits(workloads),
-            FALLBACK_WORK_ENV_KEY: _serialise_without_retry_limits(self._get_recorded_workloads()),
+            FALLBACK_WORK_ENV_KEY: _serialise_without_retry_limits(recorded and _with_secrets_modules(recorded)),
         }
         selection = self._context.config.compare().environment_selection
         is_upgrade = selection is not None and not selection.is_proven and selection.previous is not None
@@ -233,6 +236,12 @@ class DeclaredWork:
         wait_seconds = timed_phase_count * timeout + MAX_PROBATION_FACTOR * probation_seconds
         response = self._nodes.call(head, apply_work, spec, wait_seconds + 2 * config.cluster.answer_timeout)
         return [WorkStatus(**row) for row in response["work"]]
+
+
+def _with_secrets_modules(workloads: dict[str, Any]) -> dict[str, Any]:
+    """Return a copy whose secrets the head takes from an earlier upload. Without one, the work is not started."""
+    add_secrets_modules(copy := deepcopy(workloads))
+    return copy
 
 
 def _serialise_without_retry_limits(workloads: dict[str, Any] | None) -> str:

@@ -5,15 +5,12 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from sage_cli.secrets import judge_secrecy
+
 MASK = "..."
 _SECRET_VARIABLE_PATTERN = re.compile(r"^([^:]*: *secret *:).*", re.IGNORECASE | re.DOTALL)
 _URL_LOGIN_PATTERN = re.compile(r"(://)[^/\s]*@.*", re.DOTALL)
-_KEY_VARIABLE_PATTERN = re.compile(r"^([^:]*?key\s*[:=]).*", re.IGNORECASE | re.DOTALL)
-_CREDENTIAL_PATTERN = re.compile(
-    r"((?:password|passwd|passphrase|secret|token|credential|authorization|(?:api|access|private)[ _-]?key)"
-    r"[^:=]*[:=]).*",
-    re.IGNORECASE | re.DOTALL,
-)
+_SETTING_PATTERN = re.compile(r"([^:=]*)[:=](?=(.*?)(?:[,; ] *[\w.-]+=|$))", re.DOTALL)
 Option = tuple[str, str]
 
 
@@ -32,10 +29,11 @@ class Invocation:
 
 
 def mask_secret(value: str) -> str:
-    """Hide a variable of Robot's type Secret, anything that is named like a credential, and a URL's login.
+    """Hide a variable of Robot's type Secret, a URL's login, and everything from the first possible secret on.
 
-    This is the one rule for what results may show of an option, a setting or a command line.
+    This is what results may show of an option, a setting or a command line.
     """
-    for pattern in (_SECRET_VARIABLE_PATTERN, _KEY_VARIABLE_PATTERN, _CREDENTIAL_PATTERN, _URL_LOGIN_PATTERN):
+    for pattern in (_SECRET_VARIABLE_PATTERN, _URL_LOGIN_PATTERN):
         value = pattern.sub(rf"\1{MASK}", value)
-    return value
+    secret = next((match for match in _SETTING_PATTERN.finditer(value) if judge_secrecy(match[1], match[2])), None)
+    return value[: secret.end()] + MASK if secret else value

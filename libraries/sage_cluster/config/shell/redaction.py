@@ -4,20 +4,21 @@ from __future__ import annotations
 
 import re
 
+from sage_cli.secrets import judge_secrecy
 from sage_cluster.config.shell.syntax import MAX_SCRIPT_LENGTH
 
 REDACTION_MASK = "***"
-_SENSITIVE_NAME_REGEX = r"(?=[\w.-]*?(?:pass|pwd|secret|token|key|credential|auth))[\w.-]++"
+_NAME_REGEX = r"(?P<name>[\w.-]++)"
 _WORD_REGEX = r"""(?:'[^']*'|"[^"]*"|\S)+"""
 _SECRET_PATTERNS = tuple(
     re.compile(pattern, re.IGNORECASE)
     for pattern in (
-        rf"((?<![\w.-]){_SENSITIVE_NAME_REGEX}=){_WORD_REGEX}",
-        rf"((?<!\S)--{_SENSITIVE_NAME_REGEX} +)(?!-){_WORD_REGEX}",
-        rf"""((?<![\w.-]){_SENSITIVE_NAME_REGEX}\\?["']?: *\\?["']?)[^"']+""",
+        rf"((?<![\w.-]){_NAME_REGEX}=){_WORD_REGEX}",
+        rf"((?<!\S)--{_NAME_REGEX} +)(?!-){_WORD_REGEX}",
+        rf"""((?<![\w.-]){_NAME_REGEX}\\?["']?: *\\?["']?)[^"']+""",
         r"(://)[^/\s]+(?=@)",
         rf"(\b(?:login|sshpass|mysql|redis-cli|curl)\b[^;&|]*? -[pa] *|\bcurl\b[^;&|]*? (?:-u|--user) *){_WORD_REGEX}",
-        rf"(\b(?:login|set +{_SENSITIVE_NAME_REGEX}) +)(?!-){_WORD_REGEX}",
+        rf"(\b(?:login|set +{_NAME_REGEX}) +)(?!-){_WORD_REGEX}",
         r"(\b(?:echo|printf) +)[^|;&]+(?=\|[^|]|>)",
         r"(<<<?).+",
     )
@@ -30,5 +31,9 @@ def redact_secrets(command: str) -> str:
         return f"({len(command)} characters)"
     text = " ".join("".join(character if character.isprintable() else " " for character in command).split())
     for secret_pattern in _SECRET_PATTERNS:
-        text = secret_pattern.sub(rf"\g<1>{REDACTION_MASK}", text)
+        position = 0
+        while match := secret_pattern.search(text, position):
+            position = match.end(1)
+            if (name := match.groupdict().get("name")) is None or judge_secrecy(name):
+                text, position = text[:position] + REDACTION_MASK + text[match.end() :], position + len(REDACTION_MASK)
     return text

@@ -80,7 +80,7 @@ def test_every_option_of_ray_is_known():
     ],
 )
 def test_options_are_told_from_the_command(client, given, sent):
-    assert ".env (secret" in call("submit", *given.split()).stderr
+    assert ".env (credential" in call("submit", *given.split()).stderr
     assert {name: client.arguments[name] for name in sent} == sent
 
 
@@ -153,4 +153,4 @@ def test_a_driver_that_was_not_submitted_is_named_with_its_process(monkeypatch):
 def test_a_secret_that_ray_would_show_is_refused(client, variables, command, is_refused):
     result = call("submit", "--runtime-env-json", json.dumps({"env_vars": variables}), "--", command)
     assert (result.exit_code, client.arguments is None) == (is_refused, is_refused), result.output
-    assert ("head.env and worker.env" in result.output, "made-up" in result.output) == (is_refused, False)
+    assert ("{{env." in result.output, "made-up" in result.output) == (is_refused, False)
