@@ -60,7 +60,7 @@ session:
   login-ID.json: the node's settings, from `sage-cluster ssh` until its login has read them
 
 cluster:
-  "<cluster_record.member_mark:REMOVED_FILE_NAME>": an empty file on a removed worker, which stores no definition until its next start
+  "<cluster_record.member_mark:REMOVED_FILE_NAME>": an empty file on a node that has left, which stores no definition until its next start
   <cluster_record.record:INTENT_FILE_NAME>.json, <cluster_record.record:CLUSTER_DEFINITION_KEY>.json, <cluster_record.record:LEASES_FILE_NAME>.json, lock: a witness's copy of the cluster's record
   <cluster_record.stop_mark:MARKER_FILE_PREFIX>VERSION: the stop mark
   <cluster_record.member_mark:MARKER_FILE_NAME>: marks a worker that an operator has started in this cluster

@@ -13,7 +13,6 @@ from sage_cluster.config.workers import Worker
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import (
     FORMER_HEAD_KEY_PREFIX,
-    NEW_HEAD_HOST_KEY,
     REPAIRS_PAUSED_KEY,
     SUPERVISOR_CONFIG_DIGEST_KEY,
     WORK_DIGEST_KEY,
@@ -26,9 +25,10 @@ from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import OperationResult
 from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, copy_node_for_new_cluster, get_head_node, get_worker_nodes
-from sage_cluster.on_node.cluster_record.intent import FINISHED_JOB_KEY_PREFIX
+from sage_cluster.on_node.cluster_record.intent import FINISHED_JOB_KEY_PREFIX, NEW_HEAD_HOST_KEY
 from sage_cluster.operation import Kind
 from sage_cluster.provisioning.prepare import Preparation, StartKind
+from sage_cluster.steps.departure import remove_secrets
 from sage_cluster.steps.losses import warn_of_losses
 from sage_cluster.steps.restart_check import prepare_restart
 from sage_cluster.steps.results import with_warnings
@@ -135,7 +135,7 @@ class HeadMove:
         self._context.membership.mark_all_unwanted()
         nodes_to_stop = [
             *get_worker_nodes(self._config),
-            *([old_head] if old_head.name in self._coordinator.responding_witness_names else []),
+            *([old_head] if self._coordinator.does_witness_respond(old_head.name) else []),
         ]
         stop_results = WorkerSteps(self._context).stop(
             [copy_node_for_new_cluster(node, self._target.host) for node in nodes_to_stop], force=True
@@ -175,6 +175,8 @@ class HeadMove:
                 values_to_transfer
                 | dict.fromkeys((NEW_HEAD_HOST_KEY, f"{FORMER_HEAD_KEY_PREFIX}{self._target.host}"), "")
             )
+            if self._is_old_head_stopped:
+                remove_secrets(self._context, [self._old_head])
         self._update_config_file()
         new_intent = coordinator.intent
         self._context.membership.record_remote_starts_and_stops(new_intent.wanted_node_names, lambda _: True)

@@ -19,6 +19,7 @@ from sage_cluster.on_node.cluster_record.intent import (
     EPOCH_KEY,
     INTENT_RUN,
     INTENT_STOPPED,
+    NEW_HEAD_HOST_KEY,
     NODE_KEY_PREFIX,
     compute_entries_checksum,
     copy_with_epoch,
@@ -33,8 +34,6 @@ from sage_cluster.state.writing import get_file_version
 VersionedEntry = tuple[int, int, str, str]
 REPAIRS_PAUSED_KEY = "paused"
 """Key for the time at which repairs were paused."""
-NEW_HEAD_HOST_KEY = "moved to"
-"""Key for the host that has replaced this cluster's head."""
 FORMER_HEAD_KEY_PREFIX = "former head "
 """Key prefix, followed by a host. The value is the SSH port of a replaced head that is not yet stopped."""
 UNFINISHED_OPERATIONS_KEY = "unfinished"

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from sage_cluster.config.definition import WORKER_ENTRY_SECTION
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import REPAIRS_PAUSED_KEY
 from sage_cluster.model import OperationResult
 from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.steps.declared_work import DeclaredWork
+from sage_cluster.steps.departure import clean_up_departed_workers, record_departures
 from sage_cluster.steps.results import with_warnings
 from sage_cluster.steps.start import HeadAndWorkersStarter
 from sage_cluster.steps.supervisor import await_supervisor, launch_supervisor, update_supervisor_on_head
@@ -31,7 +31,9 @@ def start_cluster(context: ClusterContext, request: StartRequest, *, is_reconcil
         workers_result or OperationResult("start workers", error=error, error_kind="consequence"),
     ]
     if head.is_running:
-        _record_worker_removals(context)
+        record_departures(context)
+        if not is_reconcile:  # that drains them first
+            clean_up_departed_workers(context)
         results.append(DeclaredWork(context).start_workloads(remove_if_empty=is_reconcile or head.is_newly_started))
         results.append(update_supervisor_on_head(context))
     if supervisor:
@@ -41,11 +43,6 @@ def start_cluster(context: ClusterContext, request: StartRequest, *, is_reconcil
 
 def _get_worker_names(context: ClusterContext) -> set[str]:
     return set(context.config.load().names_by_place.values())
-
-
-def _record_worker_removals(context: ClusterContext) -> None:
-    worker_names = _get_worker_names(context)
-    context.coordinator.record_applied_edits(lambda key: key[0] == WORKER_ENTRY_SECTION and key[1] not in worker_names)
 
 
 def _collect_warnings(context: ClusterContext) -> list[str]:

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from sage_cluster.config.workers import make_worker
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, NEW_HEAD_HOST_KEY, WORK_DIGEST_KEY
+from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, WORK_DIGEST_KEY
 from sage_cluster.coordination.witnesses import merge_record_entries
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.nodes.spec import RayNode, get_head_node_at_address
@@ -14,9 +14,11 @@ from sage_cluster.on_node.cluster_record.intent import (
     CLUSTER_STOP_KEY,
     FINISHED_JOB_KEY_PREFIX,
     INTENT_STOPPED,
+    NEW_HEAD_HOST_KEY,
     pack_entries,
 )
 from sage_cluster.steps.declared_work import DeclaredWork
+from sage_cluster.steps.departure import remove_secrets, warn_of_remaining_secrets
 
 
 class FormerHeadTracker:
@@ -61,6 +63,7 @@ class FormerHeadTracker:
     def forget_head(self, host: str) -> None:
         """Stop tracking a former head that is permanently gone. The caller must hold the cluster's lock."""
         self._coordinator.record_intent({f"{FORMER_HEAD_KEY_PREFIX}{host}": ""})
+        warn_of_remaining_secrets(self._context, host, "it was not reached")
         self._release_jobs()
 
     def stop_head(self, head: RayNode) -> None:
@@ -85,6 +88,8 @@ class FormerHeadTracker:
             self._nodes.stop(head, grace_seconds=0.0)
         record = self._nodes.sync_shared_state(head, pack_entries({}), None, config.cluster.answer_timeout)
         finished_jobs = [key for key in merge_record_entries([record]) if key.startswith(FINISHED_JOB_KEY_PREFIX)]
+        if not is_worker_now and head.name not in config.names_by_place.values():  # else its removal does this
+            remove_secrets(self._context, [head], is_stopped=bool(probe_result["processes"]))
         self._coordinator.record_intent({former_head_key: "", **dict.fromkeys(finished_jobs, "yes")})
         self._context.journal.record("former head stopped", node=head.name)
         self._release_jobs()

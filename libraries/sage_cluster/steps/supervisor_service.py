@@ -190,9 +190,7 @@ class HeadService:
     def _call_on_head(
         self, command: Callable[[ServiceSpec], ResultT], files: Mapping[str, str] | None = None
     ) -> ResultT:
-        head = self._head
-        spec: ServiceSpec = {**head.spec, "env": dict(files or {}), "unit": _make_head_service_name(head)}
-        return self._nodes.call(head, command, spec, 2 * systemd.COMMAND_TIMEOUT_SECONDS + head.spec["answer_timeout"])
+        return _call_on(self._context, self._head, command, files)
 
     def _deploy_supervisor(self, directory: str) -> None:
         head, settings, deployer = self._head, self._context.config.load().deploy, NodeDeployer(self._context.pool)
@@ -300,6 +298,21 @@ class HeadService:
         return hashlib.sha256(
             json.dumps([self._build_config_data(), self._get_token()], default=str).encode()
         ).hexdigest()[:8]
+
+
+def remove_service_from(context: ClusterContext, head: RayNode) -> None:
+    """Remove the supervisor's service, key and configuration from a former head. Raises NodeError or SshError."""
+    _call_on(context, head, home.remove_service)
+
+
+def _call_on(
+    context: ClusterContext,
+    head: RayNode,
+    command: Callable[[ServiceSpec], ResultT],
+    files: Mapping[str, str] | None = None,
+) -> ResultT:
+    spec: ServiceSpec = {**head.spec, "env": dict(files or {}), "unit": _make_head_service_name(head)}
+    return context.nodes.call(head, command, spec, 2 * systemd.COMMAND_TIMEOUT_SECONDS + head.spec["answer_timeout"])
 
 
 def _make_head_service_name(head: RayNode) -> str:

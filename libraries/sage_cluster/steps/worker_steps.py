@@ -21,7 +21,6 @@ from sage_cluster.nodes.status import (
     select_unknown_nodes,
     try_probe,
 )
-from sage_cluster.on_node.cluster_record.removal import forget_settings
 from sage_cluster.on_node.declared_work.serve_drain import announce_drain
 from sage_cluster.on_node.protocol import (
     DrainSpec,
@@ -30,7 +29,6 @@ from sage_cluster.on_node.protocol import (
     RayletEndpoint,
     RayletIdentity,
     RayNodeInfo,
-    RemovalSpec,
     RunningRaylet,
     StartResponse,
     StopResponse,
@@ -279,16 +277,6 @@ class WorkerSteps:
         if head_address:
             return self.drain_and_stop(node, head_address, status.node_id)
         return {"drained": False, **self._stop_gracefully(node)}
-
-    def forget_settings(self, node: RayNode) -> None:
-        """Delete the cluster's settings from a worker that is being removed. Raises NodeError or SshError."""
-        from sage_cluster.deployment import package  # noqa: PLC0415 - most commands need no packages
-
-        config_text = package.render_node_config(
-            package.remove_secret_settings(self._context.config.load_as_dict()), node
-        )
-        spec: RemovalSpec = {**node.spec, "env": {}, "config_text": config_text}
-        self._nodes.call(node, forget_settings, spec, spec["answer_timeout"])
 
     def drain_and_stop(self, node: RayNode, head_address: str, node_id: str) -> Mapping[str, object]:
         """Drain a running worker, wait for its tasks to finish, and stop it. Raises NodeError or SshError.

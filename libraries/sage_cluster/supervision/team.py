@@ -6,9 +6,8 @@ from collections.abc import Mapping, Sequence
 
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import NEW_HEAD_HOST_KEY
 from sage_cluster.model import SupervisorView
-from sage_cluster.on_node.cluster_record.intent import CLUSTER_STOP_KEY
+from sage_cluster.on_node.cluster_record.intent import CLUSTER_STOP_KEY, NEW_HEAD_HOST_KEY
 from sage_cluster.operation import SUPERVISE_OPERATION, SUPERVISE_SERVICE_OPERATION
 from sage_cluster.supervision.alerts import AlertDispatcher
 from sage_cluster.supervision.event_command import EventCommandRunner

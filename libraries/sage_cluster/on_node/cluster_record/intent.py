@@ -27,6 +27,8 @@ CLUSTER_STOP_KEY = "all nodes"
 EPOCH_KEY = "epoch"
 """The key of the record's creation time, which distinguishes a rebuilt cluster from an older one of the same name."""
 NODE_KEY_PREFIX = "node "
+NEW_HEAD_HOST_KEY = "moved to"
+"""Key for the host that has replaced this cluster's head."""
 FINISHED_JOB_KEY_PREFIX = "finished "
 """The key prefixes for a node's desired state and for a configured job that has succeeded."""
 EMPTY_ENTRY = (0, 0, "", "")

@@ -67,7 +67,7 @@ def _merge_request(spec: StateSyncSpec) -> SharedStateRecord:
     try:
         with open(f"{cluster_files.make_cluster_data_dir(spec)}/lock", "a") as lock_file:
             lock_exclusively(lock_file)
-            if received_definition and not _is_removed_worker(spec):
+            if received_definition and not _has_left_cluster(spec):
                 cluster_files.write_json(
                     spec,
                     CLUSTER_DEFINITION_KEY,
@@ -94,9 +94,12 @@ def _merge_request(spec: StateSyncSpec) -> SharedStateRecord:
     return {**record, "outcome": lease_outcome, "missed_stop": _is_head_running_despite_stop(spec, merged_entries)}
 
 
-def _is_removed_worker(spec: NodeSpec) -> bool:
+def _has_left_cluster(spec: NodeSpec) -> bool:
     marker_path = f"{cluster_files.get_cluster_data_dir(spec)}/{member_mark.REMOVED_FILE_NAME}"
-    return os.path.exists(marker_path) and spec["role"] == "worker"
+    if not os.path.exists(marker_path):
+        return False
+    move = _read_versioned_entries(spec, INTENT_FILE_NAME).get(intent.NEW_HEAD_HOST_KEY, intent.EMPTY_ENTRY)
+    return spec["role"] == "worker" or bool(move[2])
 
 
 def read_shared_state(spec: NodeSpec) -> SharedStateRecord | None:

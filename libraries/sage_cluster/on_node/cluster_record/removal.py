@@ -1,14 +1,17 @@
-"""Deletes the cluster's settings from a worker that has been removed."""
+"""Deletes the cluster's settings from a node that has left it."""
 
 from __future__ import annotations
 
 import hashlib
+import json
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.cluster_record import cluster_files
+from sage_cluster.on_node.cluster_record.intent import NEW_HEAD_HOST_KEY
 from sage_cluster.on_node.cluster_record.member_mark import REMOVED_FILE_NAME
-from sage_cluster.on_node.cluster_record.record import CLUSTER_DEFINITION_KEY
+from sage_cluster.on_node.cluster_record.record import CLUSTER_DEFINITION_KEY, INTENT_FILE_NAME
 from sage_cluster.on_node.deploy.environ import DEPLOY_DIR_NAME
 from sage_cluster.on_node.deploy.install import CONFIG_FILE_NAME
 from sage_cluster.on_node.deploy.store import NODE_NAME_FILE
@@ -17,29 +20,42 @@ from sage_cluster.on_node.place import runs_in
 from sage_cluster.on_node.system.file_lock import lock_exclusively
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import ChangeResponse, RemovalSpec
+    from collections.abc import Iterator
+
+    from sage_cluster.on_node.protocol import RemovalResponse, RemovalSpec
+
+_SECRET_FILE_PATTERNS = (f"{CLUSTER_DEFINITION_KEY}.json*", "work.json*", "package-*")
 
 
 @runs_in("host")
-def forget_settings(spec: RemovalSpec) -> ChangeResponse:
-    """Delete this node's copy of the cluster's definition, and replace the configuration in its releases.
+def forget_settings(spec: RemovalSpec) -> RemovalResponse:
+    """Delete this node's copy of the cluster's definition and work, and replace the configuration in its releases.
 
     Controllers may still take this node for a witness, so it stores no definition until its next start. The releases
     stay, because other nodes may share the home directory. Raises CannotError.
     """
     try:
-        directory = Path(cluster_files.make_cluster_data_dir(spec))
-        with (directory / "lock").open("a") as lock_file:
-            lock_exclusively(lock_file)
-            for path in directory.glob(f"{CLUSTER_DEFINITION_KEY}.json*"):
-                path.unlink()
-            (directory / REMOVED_FILE_NAME).touch(0o600)
+        own_directory = Path(cluster_files.make_cluster_data_dir(spec))
+        for directory in {own_directory, *_list_directories_of_former_heads(own_directory)}:
+            with (directory / "lock").open("a") as lock_file:
+                lock_exclusively(lock_file)
+                for path in [path for pattern in _SECRET_FILE_PATTERNS for path in directory.glob(pattern)]:
+                    path.unlink()
+                (directory / REMOVED_FILE_NAME).touch(0o600)
         for path in _list_deployed_configs(spec):
             (path.parents[2] / "blobs" / hashlib.sha256(path.read_bytes()).hexdigest()).unlink(missing_ok=True)
             cluster_files.write_private_file_atomically(str(path), spec["config_text"])
     except OSError as error:
         raise CannotError(f"{error.filename} cannot be changed: {error.strerror}; delete it by hand") from error
-    return {"changed": True}
+    return {"has_supervisor": (own_directory / "supervisor").is_dir()}
+
+
+def _list_directories_of_former_heads(own_directory: Path) -> Iterator[Path]:
+    """Yield the records that this node has kept from before the head moved. A record is named after its head."""
+    for path in own_directory.parent.glob(f"{own_directory.name.rpartition('-')[0]}-*/{INTENT_FILE_NAME}.json"):
+        with suppress(ValueError, LookupError, TypeError):
+            if json.loads(path.read_bytes())["entries"][NEW_HEAD_HOST_KEY][2]:
+                yield path.parent
 
 
 def _list_deployed_configs(spec: RemovalSpec) -> list[Path]:

@@ -7,6 +7,7 @@ from sage_cluster.on_node.protocol.cluster_record import LeaseHolder as LeaseHol
 from sage_cluster.on_node.protocol.cluster_record import LeaseRequest as LeaseRequest
 from sage_cluster.on_node.protocol.cluster_record import LeaseState as LeaseState
 from sage_cluster.on_node.protocol.cluster_record import LockHolder as LockHolder
+from sage_cluster.on_node.protocol.cluster_record import RemovalResponse as RemovalResponse
 from sage_cluster.on_node.protocol.cluster_record import RemovalSpec as RemovalSpec
 from sage_cluster.on_node.protocol.cluster_record import SharedStateRecord as SharedStateRecord
 from sage_cluster.on_node.protocol.cluster_record import StateSyncSpec as StateSyncSpec

@@ -74,6 +74,12 @@ class RemovalSpec(NodeSpec):
     config_text: str
 
 
+class RemovalResponse(TypedDict):
+    """``has_supervisor`` says whether the service of `supervisor install --on head` is still there."""
+
+    has_supervisor: bool
+
+
 class StateSyncSpec(NodeSpec):
     """A request to synchronise the cluster's shared state between the controller and a node.
 
