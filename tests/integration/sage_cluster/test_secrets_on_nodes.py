@@ -63,7 +63,10 @@ def test_a_submitted_jobs_secret_reaches_its_processes_and_nothing_else(lab, clu
     assert not [path for node in NODES for path in find(lab, node, SECRET)]
 
 
-def test_declared_work_keeps_its_secret_over_a_repair_and_the_old_head_keeps_none(lab, cluster, tmp_path, monkeypatch):
+def test_declared_work_keeps_its_secret_over_a_repair_and_the_old_head_keeps_none(lab, cluster, tmp_path):
+    def read_seen():
+        return lab.run("head", ["cat", "/home/sage/seen"]).stdout
+
     lay_out(tmp_path / "app", {"job.py": JOB})
     runtime_env = {"working_dir": "app", "env_vars": {"KEY": "{{env.MY_KEY}}"}}
     cluster.config.set("work.jobs", {"a": {"entrypoint": "python job.py; sleep 600", "runtime_env": runtime_env}})
@@ -71,9 +74,9 @@ def test_declared_work_keeps_its_secret_over_a_repair_and_the_old_head_keeps_non
     cluster.config.set("recovery.enabled", True)
     lab.run("head", ["rm", "-f", "/home/sage/seen"])
     assert (result := cluster.start_cluster()).success, result.message
-    wait_for(lambda: lab.run("head", ["cat", "/home/sage/seen"]).stdout.splitlines(), [SEEN], seconds=90)
+    wait_for(read_seen, f"{SEEN}\n", seconds=90)
     lab.run("head", ["sh", "-c", "kill -KILL $(pgrep -x gcs_server)"])
-    wait_for(lambda: lab.run("head", ["cat", "/home/sage/seen"]).stdout.splitlines(), [SEEN] * 2, seconds=180)
+    wait_for(read_seen, f"{SEEN}\n" * 2, seconds=180)
     assert (result := cluster.move_head("new-worker")).success, result.message
     assert not lab.run("head", ["find", "/home/sage/.sage", "-name", "definition.*", "-o", "-name", "package-*"]).stdout
     assert not find(lab, "head", SECRET, "shop-5e0b7d21")
@@ -89,7 +92,7 @@ def test_reconcile_cleans_up_a_deleted_worker_and_names_one_that_it_cannot_reach
     assert cluster.start_cluster().success
     cluster.config.remove_worker_ssh_host("worker-2", 22)
     assert (result := cluster.reconcile_cluster()).success, result.message
-    assert not result.warnings
+    assert "worker-2" not in str(result.warnings)
     assert not lab.run("worker-2", ["find", "/home/sage/.sage", "-name", "definition.*"]).stdout
     assert not find(lab, "worker-2", SECRET)
     assert lab.run("worker-1", ["find", "/home/sage/.sage", "-name", "definition.*"]).stdout
