@@ -33,8 +33,7 @@ CACHE_DIRECTORIES = """
     .git .hg .svn .bzr __pycache__ .venv venv node_modules *.egg-info .eggs .tox .nox .cache .*_cache .idea .vscode
     .sage .ray .vagrant lost+found
 """
-CACHE_FILES = "*.pyc *.pyo .coverage* .ds_store *.swp debug-core.log"
-"""The last is the link that each run of Weights & Biases makes into its cache."""
+CACHE_FILES = "*.pyc *.pyo .coverage* .ds_store *.swp"
 DATA_FILES = "*.sqlite* *.db *.parquet *.h5 *.ckpt *.safetensors"
 _HARMLESS_FILES = """
     *.py *.pyi *.pyx *.pxd *.c *.h *.cpp *.rs *.go *.js *.ts .env.example .env.sample .env.template .env.dist
@@ -111,11 +110,13 @@ def is_data(name: str) -> bool:
 
 
 def is_tool_output(root: Path, path: str) -> bool:
-    """Return whether setuptools wrote a path in build/, or a test run in results/.
+    """Return whether setuptools wrote a path in build/ or a test run in results/, or it is a debug log in wandb/.
 
     A test writes into results/ before it uploads its working directory, which must not change because of that.
     """
     match path.rstrip("/").split("/"):
+        case [*parents, name] if "wandb" in parents:  # some are links into its cache
+            return _matches("debug*.log", name)
         case ["build", name]:
             return _matches(_SETUPTOOLS_OUTPUT, name) and any(root.glob("build/bdist.*"))
         case ["results", name]:

@@ -113,12 +113,12 @@ def test_a_decision_of_the_user_is_not_questioned(tmp_path, decision):
 
 def test_an_ordinary_project_is_not_refused(tmp_path):
     sent = """a.py datasets/__init__.py data/a.csv logs/a.log dist/index.html build/model.so results/scores.csv
-        .github/workflows/secrets_scan.yml""".split()  # noqa: SIM905
+        wandb/summary.json .github/workflows/secrets_scan.yml""".split()  # noqa: SIM905
     omitted = [".env", "ca.pem", "a.pyc", "build/lib/a.py", "build/bdist.x/a", "__pycache__/a.pyc", "results/try/a"]
     app = lay_out(tmp_path / "app", dict.fromkeys([*sent, *omitted], ""))
     lay_out(tmp_path, {"python/pyvenv.cfg": "", "modules/a.js": ""})
     links = {".venv": "../modules", "env": "../python", "node_modules": "../modules", ".#a.py": "me@host.12:34"}
-    for name, target in {**links, "self": "self", "debug-core.log": "../modules/a.js"}.items():
+    for name, target in {**links, "self": "self", "wandb/debug-core.log": "../modules/a.js"}.items():
         (app / name).symlink_to(target)
     os.mkfifo(app / "pipe")
     assert select(app) == set(read_source_tree(app).files) == set(sent)
