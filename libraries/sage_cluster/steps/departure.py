@@ -42,7 +42,7 @@ def remove_secrets(context: ClusterContext, nodes: Sequence[RayNode], *, is_stop
 
 
 def warn_of_remaining_secrets(context: ClusterContext, name: str, reason: str) -> None:
-    context.operations.warn(name, f"it may keep the cluster's token and settings ({reason}); delete ~/.sage there")
+    context.operations.warn(name, f"{name} may keep the cluster's token and settings ({reason}); delete ~/.sage there")
 
 
 def record_departures(context: ClusterContext) -> None:
@@ -68,7 +68,7 @@ def clean_up_departed_workers(context: ClusterContext) -> None:
             warn_of_remaining_secrets(context, node.name, answer.what)
         elif isinstance(answer, dict) and answer["raylet"]:
             running_names.add(node.name)
-            context.operations.warn(node.name, "it is not in the file, but Ray runs there: sage-cluster reconcile")
+            context.operations.warn(node.name, f"{node.name} is not in the file, but runs: sage-cluster reconcile")
         else:
             ended.append(node)
     if ended:

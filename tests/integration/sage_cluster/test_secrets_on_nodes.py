@@ -100,6 +100,6 @@ def test_reconcile_cleans_up_a_deleted_worker_and_names_one_that_it_cannot_reach
     cluster.config.remove_worker_ssh_host("worker-1", 22)
     lab.node("worker-1").power_off()
     try:
-        assert "worker-1: it may keep the cluster's token" in "".join(cluster.reconcile_cluster().warnings)
+        assert "worker-1 may keep the cluster's token" in "".join(cluster.reconcile_cluster().warnings)
     finally:
         lab.node("worker-1").power_on()
