@@ -6,7 +6,6 @@ each round, and its job prints five lines for each. Ray's counterpart of `deploy
 
 from __future__ import annotations
 
-import compileall
 import os
 import subprocess
 import sys
@@ -17,7 +16,6 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Any
 
-import sage_cluster
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
 from benchmarks.samples import Sample, measure_call
@@ -36,7 +34,6 @@ COMMANDS = {
 def compare_commands(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Return the medians of our wall time and CPU time as ratios to Ray's, by input size and command."""
     ratios: dict[str, Any] = {}
-    compileall.compile_dir(Path(sage_cluster.__file__).parents[1], quiet=1)  # as pip has done for Ray
     with temporary_lab(lab_name, workers) as lab, TemporaryDirectory() as directory:
         config, project = ConfigManager(lab.config_path), Path(directory)
         config.set("recovery.enabled", False)
