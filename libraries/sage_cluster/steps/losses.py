@@ -13,7 +13,8 @@ from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult
 from sage_cluster.nodes.answers import NoPythonError
-from sage_cluster.nodes.spec import get_head_node
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
+from sage_cluster.nodes.status import try_probe
 from sage_cluster.on_node.protocol import HostedWork, HostedWorkList, SpecWithTimeout
 from sage_cluster.on_node.ray_api.hosted_work import list_hosted_work
 
@@ -76,7 +77,10 @@ def find_final_losses(context: ClusterContext, nodes: Collection[str]) -> dict[s
     spec: SpecWithTimeout = {**head.spec, "env": {}, "timeout": head.spec["answer_timeout"]}
     answer = context.nodes.call(head, list_hosted_work, spec, 4 * spec["timeout"])
     if problem := answer.get("problem"):
-        return {next(iter(nodes)): f"unknown work ({problem})"}
+        workers = (node for node in get_worker_nodes(context.config.load()) if node.name in nodes)
+        probes = ((node.name, try_probe(context.nodes, node)) for node in workers)
+        running = next((name for name, probe in probes if isinstance(probe, dict) and probe["raylet"]), None)
+        return {running: f"unknown work ({problem})"} if running else {}
     work = [each for each in answer["work"] if each["kind"] != "replica"]
     return {node: losses for node in nodes if (losses := describe_losses(work, node, nodes))}
 

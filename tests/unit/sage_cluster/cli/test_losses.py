@@ -10,6 +10,7 @@ from sage_cluster.cli import call, questions
 from sage_cluster.cli.call import CliInvocation
 from sage_cluster.cli.main import main
 from sage_cluster.nodes.agent import RayNodes
+from sage_cluster.steps.losses import find_final_losses
 from tests.support.played_nodes import play_nodes
 
 CONFIG = """head: {host: head}
@@ -112,6 +113,13 @@ def test_without_a_terminal_only_work_that_would_end_for_good_is_refused(cluster
     result = CliRunner().invoke(main, ["--config", str(cluster.config.path), *command.split()])
     assert (result.exit_code, "stop a" in nodes.did) == (int(is_refused), not is_refused), result.output
     assert ("the job train-1, 2 actors Counter" in result.output) == is_refused
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_unknown_work_refuses_only_the_removal_of_a_running_worker(cluster, nodes, monkeypatch, is_running):
+    nodes.running -= set() if is_running else {"a"}
+    monkeypatch.setattr(RayNodes, "call", lambda *_: {"work": [], "problem": "timed out"})
+    assert find_final_losses(cluster._context, ["a"]) == ({"a": "unknown work (timed out)"} if is_running else {})
 
 
 @pytest.mark.parametrize("finishes", [False, True])

@@ -9,7 +9,9 @@ import shutil
 import socket
 import stat
 from collections.abc import Callable
+from contextlib import nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -110,6 +112,15 @@ def test_the_port_of_rays_client_is_reported_with_its_owner(monkeypatch: pytest.
     spec: Any = head_spec(Path("/none"), "")
     with pytest.raises(StartError, match=r"port 10001 \(head.ray_client_server_port\) is taken by process 7"):
         preflight.check_ports(spec, ENVIRONMENT)
+
+
+@pytest.mark.parametrize("owner", [7, 8])
+def test_a_port_that_the_running_ray_takes_during_the_check_is_free(monkeypatch, owner):
+    monkeypatch.setattr(ports, "describe_port_owner", lambda port: f"process {owner} (x)" if port == 6379 else "")
+    monkeypatch.setattr(ports, "find_listening_ports", lambda pids: {6379: owner} if owner in pids else {})
+    monkeypatch.setattr(preflight, "find_session_processes", lambda _: [SimpleNamespace(pid=7)])
+    with nullcontext() if owner == 7 else pytest.raises(StartError, match="is taken by process 8"):
+        preflight.check_ports(head_spec(Path("/none"), "", head_port=6379), ENVIRONMENT, [SimpleNamespace(pid=6)])
 
 
 def test_a_port_for_rays_client_needs_a_ray_that_has_one(monkeypatch: pytest.MonkeyPatch) -> None:
