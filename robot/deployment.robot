@@ -108,14 +108,12 @@ Secrets And Excluded Files Are Not Sent
     And Configure    deploy.exclude    ["*.big", "!wanted*.pem"]
     And Write Project File    src/greeting/model.big    It is excluded.
     And Write Project File    src/greeting/wanted.pem    It is asked for.
-    And Write Project File    .git/info/exclude    mine.txt
-    And Write Project File    src/greeting/mine.txt    Git ignores it in this clone alone.
     And Write Project File    src/greeting/notes.txt    ${{ "." * 1048560 + $private_key }}
     And Write Project File    src/greeting/.env    PASSWORD=secret
     ${project}=    Get Setting    deploy.project
     And Evaluate    os.symlink(".env", $project + "/src/greeting/settings")
     When Command Should Exit With    1    deploy    contains a private key    /src/greeting/notes.txt
-    And Write Project File    .git/info/exclude    mine.txt\nnotes.txt
+    And Write Project File    .git/info/exclude    notes.txt
     And Deploy The Project
     Then The Operation Should Succeed
     And Files Sent By The Deployment Should Be    site/greeting-1.0.dist-info/RECORD    site/greeting/wanted.pem
