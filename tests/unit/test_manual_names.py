@@ -45,6 +45,7 @@ EXEMPT = {
     *("--parser", "--rerunfailed", "--testlevelsplit", "hidepid="),
     *("--device", "--env-file", "--group-add", "--preserve-env", "--runtime", "--shm-size", "--ulimit"),
     *("--constraint", "--prefer-binary", "POETRY_HTTP_BASIC_NAME_PASSWORD", "UV_INDEX_NAME_PASSWORD"),
+    *("DB_PASS", "HF_TOKEN", "WANDB_KEY"),
     *("API_KEY", "Cookie", "Given", "Then", "kube_control_plane", "kvm_amd", "sch_netem", "ssh -G", "tags="),
     # ours, but of another kind than they look, or composed at run time
     *("--only", "fix=", "option", "report", "sage_cluster.on_node.x", "sage_lab.slow_nodes"),

@@ -229,7 +229,8 @@ class ConnectionKeywords(Component):
         | Login To A Busy Ssh Server Should Succeed | worker-1 | 2222 |
         """
         address = self.context.lab.node(node).cluster_address, port
-        refusal_polling_script = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
+        # OpenSSH 10 spells it Maxstartups.
+        refusal_polling_script = f"until grep -qi MaxStartups /run/{port}.log; do sleep 0.1; done"
         with (
             self._open_ssh_pool({}) as pool,
             socket.create_connection(address, scale_seconds(5)) as first_client_socket,
