@@ -20,7 +20,6 @@ from dataclasses import dataclass
 
 import paramiko
 from paramiko.common import OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
-from tenacity import Retrying, retry_if_exception, retry_if_exception_type, stop_after_delay, wait_fixed
 
 from sage_cli.waiting import Deadline
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, StaleConnectionError
@@ -35,6 +34,7 @@ FIRST_OUTPUT_TIMEOUT_SECONDS = 10.0
 CTRL_D = "\x04"
 """The Ctrl-D character. It signals end of file to a program that reads a terminal, without closing the terminal."""
 RETRY_INTERVAL_SECONDS = 0.5
+CLOSED_SESSION_LINGER_SECONDS, CLOSED_SESSION_POLL_SECONDS = 1.0, 0.02
 MAX_SESSIONS_PER_CONNECTION = 8  # sshd allows 10 (MaxSessions in sshd_config(5))
 MAX_OUTPUT_BYTES = 10_000_000
 MAX_LINE_BYTES = 10_000_000
@@ -238,12 +238,16 @@ class SshConnection:
 
     def open_stream(self, argv: Sequence[str], timeout: float, *, use_terminal: bool = False) -> SshStream:
         """Start a lasting command within ``timeout`` seconds, and return its stream. Raises ConnectionLostError."""
-        # For sshd, a session that has just been closed still counts for a moment.
-        is_worth_waiting = retry_if_exception_type(SessionRefusedError) & retry_if_exception(
-            lambda _: not any(stream.is_open for stream in self._streams)
-        )
-        retrying = Retrying(retry=is_worth_waiting, stop=stop_after_delay(1), wait=wait_fixed(0.02), reraise=True)
-        return retrying(self._open_stream, argv, timeout, use_terminal)
+        # For sshd, a session that has just been closed still counts for a moment. A loop, because tenacity's
+        # reference cycle would keep the connection in memory.
+        deadline = Deadline(CLOSED_SESSION_LINGER_SECONDS)
+        while True:
+            try:
+                return self._open_stream(argv, timeout, use_terminal)
+            except SessionRefusedError:
+                if deadline.has_expired() or any(stream.is_open for stream in self._streams):
+                    raise
+            self._session_limiter.wait_for_other_command(CLOSED_SESSION_POLL_SECONDS)
 
     def _open_stream(self, argv: Sequence[str], timeout: float, use_terminal: bool) -> SshStream:
         with call_on_timeout(timeout + 1, self.abort):
