@@ -12,7 +12,7 @@ from typing import cast
 
 import paramiko
 from cryptography.exceptions import InvalidSignature, InvalidTag
-from paramiko.common import MSG_CHANNEL_DATA, MSG_CHANNEL_EXTENDED_DATA
+from paramiko.common import MSG_CHANNEL_CLOSE, MSG_CHANNEL_DATA, MSG_CHANNEL_EOF, MSG_CHANNEL_EXTENDED_DATA
 from paramiko.packet import Packetizer
 
 MAX_PACKET_BYTES = 256 * 1024  # OpenSSH's limit (PACKET_MAX_SIZE)
@@ -50,6 +50,7 @@ class ClientTransport(paramiko.Transport):
 
     def __init__(self, sock: socket.socket, order_algorithms: Callable[[Sequence[str]], tuple[str, ...]]) -> None:
         super().__init__(sock)
+        self._closed_remote_ids: set[bytes] = set()
         self.listeners: dict[paramiko.Channel, Callable[[], float]] = {}
         """Callbacks that the transport thread runs after each message and when the connection closes.
 
@@ -78,6 +79,19 @@ class ClientTransport(paramiko.Transport):
         for listener in list(self.listeners.values()):
             listener()
         self._break_reference_cycles()
+
+    def _send_message(self, data: paramiko.Message) -> None:
+        """Drop input for a channel that was closed after the message was made. sshd would end the whole connection."""
+        payload = data.asbytes()
+        kind, remote_id = payload[0], payload[1:5]
+        if kind == MSG_CHANNEL_CLOSE:
+            self._closed_remote_ids.add(remote_id)
+        if kind not in {MSG_CHANNEL_DATA, MSG_CHANNEL_EOF} or remote_id not in self._closed_remote_ids:
+            super()._send_message(data)  # type: ignore[misc]
+
+    def _parse_channel_open_success(self, m: paramiko.Message) -> None:
+        self._closed_remote_ids.discard(m.asbytes()[4:8])  # sshd uses an id again
+        super()._parse_channel_open_success(m)  # type: ignore[misc]
 
     def _break_reference_cycles(self) -> None:
         """Break reference cycles, so that a closed connection is freed immediately.

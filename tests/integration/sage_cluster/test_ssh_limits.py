@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from paramiko import Message
+from paramiko.common import cMSG_CHANNEL_EOF
 
 from sage_cli.node_call.packer import encode_message
 from sage_cluster.config.schema import SshConfig
@@ -15,6 +17,7 @@ from sage_cluster.ssh.connection import CommandResult, Target
 from sage_cluster.ssh.pool import SshPool, map_in_parallel
 from sage_cluster.ssh.proof import quote_output, run_with_proof
 from tests.support.sshd import ANSWERS, MARKER, make_key, reachable_sshd, running_sshd
+from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.smoke
 
@@ -41,6 +44,19 @@ def test_commands_wait_for_each_other_where_few_sessions_are_allowed(small_sshd:
     answers = map_in_parallel(range(12), lambda number: pool.run(target, ["echo", str(number)], timeout=60).stdout, 12)
     assert [answer for _, answer in answers] == [f"{number}\n" for number in range(12)]
     assert pool.get_connection(target) is first
+
+
+def test_an_end_of_input_that_comes_after_the_commands_end_breaks_no_connection(small_sshd):
+    target, pool = small_sshd
+    connection = pool.get_connection(target)
+    channel = connection._transport.open_session()
+    end_of_input = Message()  # paramiko makes it while the channel is open, and sends it when its thread runs again
+    end_of_input.add_byte(cMSG_CHANNEL_EOF).add_int(channel.remote_chanid)
+    channel.exec_command("true")
+    wait_for(lambda: connection._transport._channels.get(channel.chanid), None)
+    connection._transport.global_request("keepalive@openssh.com")  # sshd has freed the channel by then
+    connection._transport._send_user_message(end_of_input)
+    assert connection.run(["cat"], timeout=60, stdin="the id is used again").stdout == "the id is used again"
 
 
 def test_a_connection_that_breaks_is_the_error_of_every_command_on_it(small_sshd: tuple[Target, SshPool]) -> None:
