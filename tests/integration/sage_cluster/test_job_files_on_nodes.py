@@ -14,19 +14,19 @@ from tests.support.waiting import wait_for
 pytestmark = pytest.mark.lab
 
 JOB = """
-import pathlib, ray, helper
+import pathlib, sys, ray, helper
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 @ray.remote(num_cpus=0)
-def write():
+def write(text):
     artifacts = pathlib.Path.cwd().parents[2] / "artifacts"
     artifacts.mkdir(exist_ok=True)
     for path in (artifacts / "result.json", pathlib.Path("model.bin"), pathlib.Path("state.txt")):
-        path.write_text("new")
+        path.write_text(text)
 
 ray.init()
 places = [NodeAffinitySchedulingStrategy(node["NodeID"], soft=False) for node in ray.nodes() if node["Alive"]]
-ray.get([write.options(scheduling_strategy=place).remote() for place in places])
+ray.get([write.options(scheduling_strategy=place).remote(sys.argv[1]) for place in places])
 """
 WRITTEN = ["model.bin", "result.json", "state.txt"]
 SAVED = "/home/sage/.sage/logs/*/job_files_*"
@@ -48,7 +48,7 @@ def test_written_files_outlive_their_session(lab, cluster_manager, tmp_path):
     assert cluster_manager.start_cluster().success
     for node in ("head", "worker-1"):
         run_on(node, f"rm -rf {SAVED}")  # of earlier tests
-    run("submit", "--working-dir", ".", "--", "python", "job.py")
+    run("submit", "--working-dir", ".", "--", "python", "job.py", "one")
     (pid,) = (
         row["pid"] for row in cluster_manager.status_cluster().node("worker-1").processes if row["role"] == "raylet"
     )
@@ -57,9 +57,9 @@ def test_written_files_outlive_their_session(lab, cluster_manager, tmp_path):
     assert cluster_manager.start_cluster().success
     assert run_on("worker-1", f"find {SAVED} -type f -printf '%f\\n'") == WRITTEN
     assert [place["bytes"] for place in cluster_manager.status_cluster().node("worker-1").job_files] == [9]
-    run("submit", "--working-dir", ".", "--", "python", "job.py")
+    run("submit", "--working-dir", ".", "--", "python", "job.py", "two")
     assert cluster_manager.workers.restart_workers(names=["worker-1"], rolling=True).success
-    run("submit", "--working-dir", ".", "--", "python", "job.py")
+    run("submit", "--working-dir", ".", "--", "python", "job.py", "six")
     assert "keep any files that jobs wrote in /home/sage/.sage/logs/head" in run("stop", "--dry-run")
     assert cluster_manager.workers.remove_worker("worker-1").success
     assert run_on("worker-1", f"find {SAVED} -type f -printf '%f\\n'") == sorted(WRITTEN * 3)
