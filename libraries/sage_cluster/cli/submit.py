@@ -169,7 +169,7 @@ def _pack_directories(call: CliInvocation, runtime_env: dict[str, Any]) -> list[
             continue
         path, is_py_module = Path(path_reference.value).expanduser(), path_reference.field == "py_modules"
         if is_py_module and path_reference.value.startswith(SECRETS_MODULE_PREFIX):
-            archives.append((path_reference, Archive(pack_secrets_module(path_reference.value, "submit"))))
+            archives.append((path_reference, Archive(pack_secrets_module(path_reference.value, call.config_manager))))
         elif path.is_dir():
             archive = pack_archive(path, call.config_manager, runtime_env.get("excludes") or [], is_module=is_py_module)
             for line in archive.omission_summary:

@@ -15,7 +15,9 @@ from importlib.resources import files
 from typing import Any
 
 from sage_cli.secrets import PLACEHOLDER_PATTERN, Secrecy, fill_placeholders, judge_secrecy, read_named_secrets
+from sage_cluster.config_manager import ConfigManager
 from sage_cluster.errors import ConfigError
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node.declared_work.work_paths import iter_runtime_envs
 
 SECRETS_MODULE_PREFIX = "secrets of "
@@ -72,9 +74,16 @@ def add_secrets_modules(work: dict[str, Any]) -> None:
             runtime_env["py_modules"] = [*modules, f"{SECRETS_MODULE_PREFIX}{listed}"]
 
 
-def pack_secrets_module(entry: str, source: str) -> bytes:
+def pack_secrets_module(entry: str, config: ConfigManager) -> bytes:
     """Return the zip file for an entry that `add_secrets_modules` has made. Raises ConfigError."""
-    variables = json.loads(entry.removeprefix(SECRETS_MODULE_PREFIX))
+    variables, source, settings = json.loads(entry.removeprefix(SECRETS_MODULE_PREFIX)), str(config.path), config.load()
+    for node in (get_head_node(settings), *get_worker_nodes(settings)):
+        if "temp_dir" not in node.spec.get("private_dirs", ()):  # Ray unpacks a module readable by all
+            raise ConfigError(
+                f"other users of {node.name} could read the work's secrets in the temp_dir that you have chosen",
+                where=source,
+                fix="use the default temp_dir, which is private, or put the secret in head.env and worker.env",
+            )
     try:
         secrets = read_named_secrets(variables)
     except ValueError as error:

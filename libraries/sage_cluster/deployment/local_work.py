@@ -61,7 +61,7 @@ def pack_workload_files(
             reference.set_value(_read_requirements_file(base_dir, local_reference))
             continue
         if reference.value.startswith(SECRETS_MODULE_PREFIX):
-            archive = Archive(pack_secrets_module(reference.value, str(config.path)))
+            archive = Archive(pack_secrets_module(reference.value, config))
             packed_work.archives[config.path, reference.value, True] = archive
             reference.set_value(PACKAGE_URI_PREFIX + archive.name)
             continue

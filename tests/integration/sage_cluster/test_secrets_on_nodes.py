@@ -8,6 +8,7 @@ from contextlib import closing
 import pytest
 
 from sage_cluster import ClusterManager
+from sage_cluster.config.schema import DEFAULT_TEMP_DIR
 from tests.support.projects import lay_out
 from tests.support.waiting import wait_for
 
@@ -40,6 +41,8 @@ SEEN = str({(SECRET[::-1], False)})
 @pytest.fixture
 def cluster(config_manager, monkeypatch):
     monkeypatch.setenv("MY_KEY", SECRET)
+    for role in ("head", "worker"):
+        config_manager.set(f"{role}.temp_dir", DEFAULT_TEMP_DIR)
     with closing(ClusterManager(config_manager)) as cluster:
         yield cluster
         assert cluster.stop_cluster().success
@@ -58,7 +61,9 @@ def test_a_submitted_jobs_secret_reaches_its_processes_and_nothing_else(lab, clu
     for given, expected in ((options, SEEN), ([], str({("", False)}))):
         done = subprocess.run([*argv, *given, "--", "python", "job.py"], capture_output=True, text=True, check=False)
         assert f"seen {expected}" in done.stdout, done.stdout + done.stderr
-    assert not [path for node in NODES for path in find(lab, node, SECRET, places="/tmp/ray/session_latest/logs/")]
+    for node in NODES:
+        logs = f"/tmp/ray_sage_{node}/session_latest/logs/"
+        assert (bool(find(lab, node, "raylet", places=logs)), find(lab, node, SECRET, places=logs)) == (True, [])
     assert cluster.stop_cluster().success
     assert not [path for node in NODES for path in find(lab, node, SECRET)]
 

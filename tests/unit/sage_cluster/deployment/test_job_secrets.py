@@ -48,6 +48,13 @@ def test_only_another_value_changes_the_work(pack, monkeypatch):
     assert first == second != pack(make_job(VARIABLES)).work_settings
 
 
+def test_a_temp_dir_that_others_can_read_refuses_only_work_with_secrets(pack, tmp_path):
+    ConfigManager(tmp_path / "c.yaml").set("head.temp_dir", "/data/ray")
+    assert not pack(make_job({"PLAIN": "1"})).archives
+    with pytest.raises(ConfigError, match="other users of head could read"):
+        pack(make_job(VARIABLES))
+
+
 def test_the_clusters_record_cannot_ask_for_a_variable(pack):
     packed = pack(make_job(VARIABLES), local=make_job({"KEY": "{{env.OTHER}}"}))
     assert not packed.archives
