@@ -89,6 +89,14 @@ class ClientTransport(paramiko.Transport):
         if kind not in {MSG_CHANNEL_DATA, MSG_CHANNEL_EOF} or remote_id not in self._closed_remote_ids:
             super()._send_message(data)  # type: ignore[misc]
 
+    def _send_user_message(self, data: paramiko.Message) -> None:
+        """Give the connection up if a key exchange has stalled. Each later message would wait as long again."""
+        try:
+            super()._send_user_message(data)  # type: ignore[misc]
+        except paramiko.SSHException:
+            shut_down_socket(self.sock)
+            raise
+
     def _parse_channel_open_success(self, m: paramiko.Message) -> None:
         self._closed_remote_ids.discard(m.asbytes()[4:8])  # sshd uses an id again
         super()._parse_channel_open_success(m)  # type: ignore[misc]

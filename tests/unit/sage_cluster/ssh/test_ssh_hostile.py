@@ -45,6 +45,7 @@ from sage_cluster.errors import (
     SageError,
     UnknownHostError,
 )
+from sage_cluster.nodes import calls
 from sage_cluster.ssh import connection, handshake
 from sage_cluster.ssh import pool as pool_module
 from sage_cluster.ssh.connection import CommandResult, Target
@@ -146,8 +147,9 @@ def read_on(pool: SshPool, target: Target) -> list[str]:
 def less_patience() -> Iterator[None]:
     """The time between a command's own deadline and the end of its connection is shorter than in earnest."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(connection, "COMMAND_TIMEOUT_GRACE_SECONDS", MARGIN - 1)
-        patch.setattr(connection, "FIRST_OUTPUT_TIMEOUT_SECONDS", COMMAND / 2)
+        for module in (connection, calls):
+            patch.setattr(module, "COMMAND_TIMEOUT_GRACE_SECONDS", MARGIN - 1)
+            patch.setattr(module, "FIRST_OUTPUT_TIMEOUT_SECONDS", COMMAND / 2)
         yield
 
 
@@ -252,6 +254,19 @@ def test_an_operation_ends_in_time_and_does_not_succeed(
     ending = operations[kind, operation]
     assert ending.answer is False
     assert ending.seconds < (CONNECT + 1) + 2 * (2 * CONNECT + 1 + 2 + MARGIN) + SLACK
+
+
+def test_a_connection_whose_key_exchange_has_stalled_is_closed(key, tmp_path):
+    """Left open, it would cost each later call the whole timeout again, even a stream's close."""
+    config = settings(key, tmp_path / "known", connect_timeout=2.0)
+    with hostile_server("begins to exchange keys anew and does not go on") as server, SshPool(lambda: config) as pool:
+        stalled = pool.get_connection(Target("127.0.0.1", server.port))
+        stream = stalled.open_stream(["cat"], 30)
+        wait_for(stalled._transport.clear_to_send.is_set, False)
+        assert stalled.is_open  # an exchange may take its time
+        with pytest.raises(ConnectionLostError):
+            stream.send("ping\n")
+        wait_for(lambda: stalled.is_open, False)
 
 
 def test_a_name_that_the_resolver_does_not_answer_for(
