@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-VERSION = "0.7.0"
+VERSION = "0.8.0"
 """The number of this release."""
 FORMAT_VERSION = 3
 CONFIG_FORMAT_VERSION = 4
