@@ -8,6 +8,11 @@ from typing import Any
 
 from sage_cli.formats import FORMAT_VERSION_KEY
 
+FORMER_DEFAULT_DIRECTORIES = frozenset(
+    {"/var/tmp/ray", "/tmp/ray_head", "/tmp/ray_worker"}  # noqa: S108 - on the nodes
+    | {"/var/tmp/sage_head_logs", "/tmp/sage_head_logs", "/tmp/sage_worker_logs", "/tmp/sage_logs"}  # noqa: S108
+)
+"""The directories that SAGE and release 0.1.0 write into a new file. No user chose them, so they count as defaults."""
 _RENAMED_KEYS = {"recovery.beat": "recovery.heartbeat_interval"}
 """Maps each former key to today's, which is in the same section."""
 _UNCHECKED_IMPORT_PATTERN = re.compile(r"^# Made of .* by 'sage-cluster config import'\.\s*$", re.MULTILINE)

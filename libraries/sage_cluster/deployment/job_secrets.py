@@ -82,7 +82,7 @@ def pack_secrets_module(entry: str, config: ConfigManager) -> bytes:
             raise ConfigError(
                 f"other users of {node.name} could read the work's secrets in the temp_dir that you have chosen",
                 where=source,
-                fix="use the default temp_dir, which is private, or put the secret in head.env and worker.env",
+                fix="use the default temp_dir or /tmp/sage-NAME, or put the secret in head.env and worker.env",
             )
     try:
         secrets = read_named_secrets(variables)

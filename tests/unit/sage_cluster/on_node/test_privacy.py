@@ -59,11 +59,13 @@ def test_only_default_directories_are_private():
         ("/var/tmp/ray", "/var/tmp/sage_head_logs", True),
         ("/tmp/ray_worker", "/tmp/sage_worker_logs", True),
         ("/tmp/ray_head", "/tmp/sage_head_logs", True),
+        ("/tmp/sage-second", "~/.sage/second", True),
+        ("/tmp/sagebrush", "~/.sagemaker/logs", False),
         ("/tmp/ray", "/tmp/our_logs", False),
         ("/var/tmp/ray/shop", "/tmp/sage_head_logs/shop", False),
     ],
 )
-def test_a_default_that_another_tool_wrote_into_the_file_is_private(temp_dir, log_dir, are_private):
+def test_own_paths_and_former_defaults_are_private(temp_dir, log_dir, are_private):
     directories = {"temp_dir": temp_dir, "log_dir": log_dir}
     config = Config.model_validate({"head": directories, "worker": directories, "workers_ssh_hosts": "second=a"})
     for node in (get_head_node(config), *get_worker_nodes(config)):

@@ -256,8 +256,9 @@ def test_an_operation_ends_in_time_and_does_not_succeed(
     assert ending.seconds < (CONNECT + 1) + 2 * (2 * CONNECT + 1 + 2 + MARGIN) + SLACK
 
 
-def test_a_connection_whose_key_exchange_has_stalled_is_closed(key, tmp_path):
+def test_a_connection_whose_key_exchange_has_stalled_is_closed(key, tmp_path, monkeypatch):
     """Left open, it would cost each later call the whole timeout again, even a stream's close."""
+    monkeypatch.setattr(handshake, "KEEPALIVE_INTERVAL_SECONDS", 0)  # a keepalive would close it some seconds later
     config = settings(key, tmp_path / "known", connect_timeout=2.0)
     with hostile_server("begins to exchange keys anew and does not go on") as server, SshPool(lambda: config) as pool:
         stalled = pool.get_connection(Target("127.0.0.1", server.port))
