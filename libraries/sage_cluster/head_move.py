@@ -28,6 +28,7 @@ from sage_cluster.nodes.spec import RayNode, copy_node_for_new_cluster, get_head
 from sage_cluster.on_node.cluster_record.intent import FINISHED_JOB_KEY_PREFIX, NEW_HEAD_HOST_KEY
 from sage_cluster.operation import Kind
 from sage_cluster.provisioning.prepare import Preparation, StartKind
+from sage_cluster.provisioning.releases import ReleaseTracker
 from sage_cluster.steps.departure import remove_secrets
 from sage_cluster.steps.losses import warn_of_losses
 from sage_cluster.steps.restart_check import prepare_restart
@@ -149,6 +150,7 @@ class HeadMove:
         if "dashboard_host" in self._new_head_settings:
             config_changes["head", "dashboard_host"] = self._target.host
         self._coordinator.update_shared_config(config_changes)
+        ReleaseTracker(self._context, self._config).update(lambda record: record.forget([old_head.name]))
 
     def transfer_state_to_new_head(self) -> bool:
         """Copy the cluster's shared state to the new head, and update ``head`` in the configuration file.

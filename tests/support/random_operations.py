@@ -16,7 +16,7 @@ import pytest
 from sage_cluster.errors import ConnectTimeoutError, OtherClusterError
 from tests.support.cluster_model import ClusterModel, Raylet
 from tests.support.shop import Shop, read_code, repair
-from tests.support.simulated_cluster import get_ray_version
+from tests.support.simulated_cluster import SHARED_DISK, get_ray_version
 
 MACHINES = ("h", "n1", "n2", "n3", "n4", "n5", "n6")
 RAY_VERSIONS = ("", "2.55", "2.61")
@@ -85,6 +85,9 @@ class Scenario:
         assert len({ray["gcs_address"] for ray in self.shop.raylets().values()}) <= 1, "the nodes disagree on the port"
         if environments := {ray["environment"] for ray in self.shop.raylets().values()}:
             (self.environment,) = environments
+        for name, ray in self.shop.raylets().items():
+            if ray["temp_dir"].startswith(SHARED_DISK):
+                assert self.shop.claims().get(ray["temp_dir"]) == name, f"the claims are {self.shop.claims()}"
         assert self._can_spare(), "a version in use was deleted"
         self._check_status(self.operator)
 
@@ -196,6 +199,23 @@ class Scenario:
         key, value = self.rng.choice(list(values.items()))
         self.log.append(f"alice sets {key} to {value}")
         self.alice.config.set(key, value)
+
+    @step(1)
+    def share_a_disk(self):
+        """One directory for all workers serves the first that starts there. The second keeps running where it is."""
+        running = [name for name in self.model.workers if name in self.model.raylets]
+        if len(running) < 2 or self._changes_environment:
+            return
+        self.operator, (first, second) = self.alice, self.rng.sample(running, 2)
+        self._note(f"sets worker.temp_dir to {(temp_dir := f'{SHARED_DISK}/ray{len(self.log)}')}")
+        self.alice.config.set("worker.temp_dir", temp_dir)
+        self._restart_workers([first])
+        self._note(f"worker restart {second}, which is refused")
+        before = self.shop.raylets()
+        assert "their disk is shared" in self.alice.workers.restart_workers(names=[second]).message
+        assert self.shop.raylets() == before
+        self.alice.config.set("worker.temp_dir", f"{SHARED_DISK}/{{name}}")
+        self._restart_workers([second])
 
     @step(1)
     def use_a_second_file(self):
@@ -379,11 +399,18 @@ class Scenario:
         if not self._is_up:
             return
         if self.away or self.rng.random() < 0.6:
-            self._note(f"worker restart {(names := self._pick(self.model.workers))}")
-            self._expect(self.operator.workers.restart_workers(names=names), names)
+            self._restart_workers(self._pick(self.model.workers))
         else:
             self._note("restart --rolling")
-            self._expect(self.operator.restart_cluster(rolling=True), names := self.model.workers)
+            self._expect(self.operator.restart_cluster(rolling=True), self.model.workers)
+            self._model_restart(self.model.workers)
+
+    def _restart_workers(self, names):
+        self._note(f"worker restart {names}")
+        self._expect(self.operator.workers.restart_workers(names=names), names)
+        self._model_restart(names)
+
+    def _model_restart(self, names):
         self.is_unrecorded = False
         if names := self._reachable(names):
             for name in names:

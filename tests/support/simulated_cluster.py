@@ -1,7 +1,8 @@
 """Simulated nodes behind the managers' requests. Their state is in files, so that it outlives a killed controller.
 
-The record, the marks and deployments are the nodes' real code, in a home directory per node. Ray, systemd, SSH and the
-installation of Python are simulated. The package index has another patch release each time that it is asked.
+The record, the marks and deployments are the nodes' real code, in a home directory per node. So are their claims on
+SHARED_DISK, which all mount. Ray, systemd, SSH and the installation of Python are simulated. The package index has
+another patch release each time that it is asked.
 """
 
 import fcntl
@@ -27,7 +28,7 @@ from sage_cluster.on_node.cluster_record import member_mark, record, removal, st
 from sage_cluster.on_node.deploy import deploy, export, install, inventory, pins, store
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.session import second_cluster, state_files
+from sage_cluster.on_node.session import second_cluster, state_files, temp_dir_claim
 from sage_cluster.provisioning.environments.lock import EnvironmentLockfile
 from sage_cluster.provisioning.environments.node import NodeEnvironment
 from sage_cluster.provisioning.environments.packages import PackageCache
@@ -38,6 +39,7 @@ from tests.support.simulated_sessions import REPLACEMENTS, SimulatedStream
 
 EXCHANGE = RayNodes.sync_shared_state
 SETTINGS = ("role", "cluster", "num_cpus", "env", "token_authentication")
+SHARED_DISK = "/shared"
 PLATFORM = {"machine": "x86_64", "libc": "glibc 2.36"}
 
 
@@ -59,6 +61,7 @@ class SimulatedCluster:
         self.command_lines = []
         self._patch_versions = count()
         self._raylet = None  # on the node that handles the current request
+        self._rays = {}
         self._file = directory / "state.json"
         directory.mkdir()
         self._file.write_text(json.dumps({"ray": {}, "work": {}, "keys": {}, "service": {}}))
@@ -81,6 +84,9 @@ class SimulatedCluster:
             *REPLACEMENTS,
             (second_cluster, "_list_raylets_of_head", self._list_raylets),
             (second_cluster, "get_connection_error", lambda *_: ""),
+            (temp_dir_claim, "_get_path", self._locate_claim),
+            (temp_dir_claim, "_identify_machine", lambda: Path(state_files.STATE_ROOT).name),
+            (temp_dir_claim, "get_connection_error", lambda host, *_: "" if host in self._rays else "refused"),
             (deploy, "environment_of", _find_environment),
             (deploy, "query_python_info", self._query_python_info),
             (export, "query_python_info", self._query_python_info),
@@ -173,6 +179,7 @@ class SimulatedCluster:
     def _request(self, name, host, request):
         with self._state(request) as state:
             state_files.STATE_ROOT, self._raylet = str(self.directory / "homes" / host), state["ray"].get(name)
+            self._rays = state["ray"]
             yield state
 
     def _connect(self, name):
@@ -204,6 +211,17 @@ class SimulatedCluster:
         function, spec, nonce = command_line
         request = partial(self._request, spec["name"], target.host, function.__name__)
         return SimulatedStream(function, self._deliver(target.host, spec), nonce, request)
+
+    def claims(self):
+        """The name of the node that has claimed each directory on the shared disk."""
+        links = self.directory.glob(f"{SHARED_DISK[1:]}/*/*")
+        return {f"{SHARED_DISK}/{link.parent.name}": str(link.readlink()).split()[0] for link in links}
+
+    def _locate_claim(self, spec):
+        is_shared = spec["temp_dir"].startswith(SHARED_DISK)
+        disk = self.directory if is_shared else self.directory / "disks" / Path(state_files.STATE_ROOT).name
+        (directory := disk / spec["temp_dir"].lstrip("/")).mkdir(parents=True, exist_ok=True)
+        return str(directory / temp_dir_claim.CLAIM_NAME)
 
     def _list_raylets(self, spec):
         ray = self._raylet
@@ -280,6 +298,7 @@ class _Node:
             raise CannotError("its Ray is another release")
         if not stays:
             _find_environment(spec)
+            temp_dir_claim.check_unclaimed({**spec, **spec.get("next_place", {})})
         return {"already_running": stays, "address": spec["name"], "ends": [], "command": [] if stays else ["ray"]}
 
     def start(self, spec):
@@ -288,6 +307,7 @@ class _Node:
         if not (stays := self.plan_start(spec)["already_running"]):
             if (spec["name"], get_ray_version(environment := spec.get("environment", ""))) in self._failing:
                 raise CannotError("Ray crashed")
+            temp_dir_claim.claim(spec)
             pythonpath = build_release_environ(spec["sage_home"], {}, spec.get("release")).get("PYTHONPATH", "")
             ids = {"node_id": uuid4().hex, "session": spec["session"] or uuid4().hex}
             place = {"address": spec["name"], "gcs_address": f"{spec['cluster']}:{spec['head_port']}", "ports": []}
@@ -307,6 +327,8 @@ class _Node:
 
     def stop(self, spec):
         stop_mark.write_stop_marker(spec)
+        if not temp_dir_claim.is_claimed_by_other(spec):
+            temp_dir_claim.release(spec)
         self._state["work"].pop(spec["name"], None)
         lists = {key: [] for key in ("stopped", "forced", "remaining", "sessions_removed", "logs_waiting")}
         return {"was_running": bool(self._rays.pop(spec["name"], None)), **lists}

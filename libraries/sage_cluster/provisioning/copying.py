@@ -108,8 +108,8 @@ class ReleaseCopier:
 def pin_running_release(node: RayNode, releases: ReleaseTracker) -> RayNode:
     """Return the node with a request to keep the releases that a repair may need, whatever ``deploy.keep`` says."""
     record = releases.record
-    pinned = {*record.running.get(node.name).packages, *record.running.default.packages}
-    pinned.update(package for release in record.pinned_releases for package in release.packages)
+    needed = [record.running.default, *record.running.exceptions.values(), *record.pinned_releases]
+    pinned = {package for release in needed for package in release.packages}
     is_needed = releases.is_cluster_wanted()
     return replace(node, spec={**node.spec, "pinned_packages": sorted(pinned)}) if is_needed else node
 

@@ -51,12 +51,12 @@ def test_ctrl_c_leaves_the_operation_listed_until_it_is_repeated(tmp_path, monke
 def test_a_colleague_completes_edits_that_their_file_lacks(tmp_path, monkeypatch, command):
     cluster = SimulatedCluster(tmp_path / "cluster", monkeypatch)
     prepare(cluster, command, shares_edits=False)
-    before, saved = cluster.state(), shutil.copytree(cluster.directory, tmp_path / "saved")
+    before, saved = cluster.state(), shutil.copytree(cluster.directory, tmp_path / "saved", symlinks=True)
     assert COMMANDS[command](cluster.operator("alice")).success
     expected = cluster.state()
     for number in itertools.count(0, 2):
         shutil.rmtree(cluster.directory)
-        shutil.copytree(saved, cluster.directory)
+        shutil.copytree(saved, cluster.directory, symlinks=True)
         if not (events := kill_at(cluster, command, number)):
             break
         bob = cluster.operator("bob")

@@ -97,3 +97,29 @@ def test_no_rollback_brings_back_a_release_that_was_rolled_back(tmp_path, monkey
     assert shop.alice.deployment.rollback(names=["a"]).success
     assert shop.alice.start_cluster().success
     assert set(shop.running_code().values()) == {"good"}
+
+
+@pytest.fixture
+def rolled(tmp_path, monkeypatch):
+    """A cluster whose head still runs "first", after a roll to "second"."""
+    shop = Shop(tmp_path / "rolled", monkeypatch)
+    assert shop.deploy("first").success
+    assert shop.alice.start_cluster().success
+    assert shop.deploy("second").success
+    assert shop.alice.restart_cluster(rolling=True).success
+    return shop
+
+
+def test_a_former_head_joins_with_the_code_of_the_others(rolled):
+    assert rolled.alice.move_head("c").success
+    assert rolled.alice.scale_cluster("add", "head").success
+    assert set(rolled.running_code().values()) == {"second"}
+
+
+def test_workers_keep_the_release_that_only_the_head_runs_until_it_restarts(rolled):
+    for code in ("third", "fourth"):
+        assert rolled.deploy(code).success
+    assert "first" in rolled.stored_code("a", "")
+    assert rolled.alice.restart_cluster().success
+    assert rolled.deploy("fifth").success
+    assert "first" not in rolled.stored_code("a", "")
