@@ -15,7 +15,7 @@ if [[ ! -s "$output" ]]; then
     echo "The run left no results in $results: see the step that failed."
     exit 0
 fi
-.venv/bin/python -m sage_results.report "$output" --markdown "$results/summary.md" \
+.venv/bin/sage-test verdict "$output" --markdown "$results/summary.md" \
     --json "$results/summary.json" >&3 2>"$results/summary.err" || true   # the test step reports the failure
 # If the output is unreadable, show the error instead, indented as a Markdown code block.
 cat "$results/summary.md" 2>/dev/null || sed 's/^/    /' "$results/summary.err"

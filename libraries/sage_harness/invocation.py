@@ -10,11 +10,14 @@ from weakref import WeakKeyDictionary
 
 from robot import running
 from robot.libraries.BuiltIn import BuiltIn
+from robot.output import LOGGER  # type: ignore[import-untyped]  # it has no type hints
 from robot.run import RobotFramework  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_results.recording.invocation import MASK, Invocation, mask_secret
 
 CONFIGURATION_VARIABLE, SEED_VARIABLE = "CONFIGURATION", "SEED"
+REQUIREMENT_LIST_VARIABLE, KNOWN_FAILURES_VARIABLE = "REQUIREMENT_LIST", "KNOWN_FAILURES"
+_SETTINGS_THAT_PICK = ("TestNames", "SuiteNames", "Include", "ParseInclude", "ReRunFailed", "ReRunFailedSuites")
 _OPTION_BY_SETTING = {
     "PythonPath": "--pythonpath",
     "Language": "--language",
@@ -23,7 +26,8 @@ _OPTION_BY_SETTING = {
 }
 _PUBLIC_VARIABLES = (
     "WORKER_COUNT:",
-    "REQUIREMENT_LIST:",
+    f"{REQUIREMENT_LIST_VARIABLE}:",
+    f"{KNOWN_FAILURES_VARIABLE}:",
     "MANAGERS:",
     f"{CONFIGURATION_VARIABLE}:",
     f"{SEED_VARIABLE}:",
@@ -68,6 +72,24 @@ def find_rerun_output() -> Path | None:
     return Path(path).absolute() if path else None
 
 
+def has_selection() -> bool:
+    """Return whether the run's options may leave out tests of its suites."""
+    return any(_get_settings()[name] for name in (*_SETTINGS_THAT_PICK, "Exclude", "PreRunModifiers"))
+
+
+def list_given_variables() -> list[str]:
+    """Return the names that --variable sets."""
+    return [text.partition(":")[0] for text in _get_settings()["Variables"]]
+
+
+def list_unparsed_directories(root: running.TestSuite) -> list[Path]:
+    """Return the directories that the run takes whole, if it has no parser for other files than suites."""
+    if any(_get_settings()[name] for name in (*_SETTINGS_THAT_PICK, "Parsers")):
+        return []
+    sources = [root.source] if root.source else [suite.source for suite in root.suites]
+    return [source for source in sources if source and source.is_dir()]
+
+
 def build_unfiltered_suite(root: running.TestSuite) -> running.TestSuite:
     """Parse the run's files again, with the tests that its options leave out. Raises robot.errors.DataError."""
     settings = _get_settings()
@@ -78,7 +100,8 @@ def build_unfiltered_suite(root: running.TestSuite) -> running.TestSuite:
     # Several paths get a root without a source, from which a selection removes whole children.
     if not root.source and "robot" in Path(sys.argv[0]).parts[-2:]:
         paths = RobotFramework().parse_arguments(sys.argv[1:])[1]
-    return builder.build(*paths)
+    with LOGGER.cache_only:  # the first parse has shown the warnings
+        return builder.build(*paths)
 
 
 def _format_value(setting: str, value: str | tuple[str, list[str]]) -> str:

@@ -13,7 +13,14 @@ from robot.utils import normalize
 from sage_harness.invocation import CONFIGURATION_VARIABLE, SEED_VARIABLE
 from sage_results.recording.invocation import mask_secret
 
-_VARIABLES_OF_THE_RUN = (CONFIGURATION_VARIABLE, SEED_VARIABLE, "MANAGERS", "REQUIREMENT_LIST", "OPTIONS")
+_VARIABLES_OF_THE_RUN = (
+    CONFIGURATION_VARIABLE,
+    SEED_VARIABLE,
+    "MANAGERS",
+    "REQUIREMENT_LIST",
+    "KNOWN_FAILURES",
+    "OPTIONS",
+)
 """These may differ between the runs of one test. The report names the seeds and the managers."""
 _PLACE_PATTERN = re.compile(r'"lineno": \d+')
 _VARIABLE_PATTERN = re.compile(r"[$@&]\{([\w -]+)|\$(\w+)")

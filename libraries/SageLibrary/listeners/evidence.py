@@ -25,11 +25,18 @@ from sage_harness.waiting import scale_seconds
 from sage_lab import Lab
 from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY
 from sage_results.recording.invocation import Invocation
-from sage_results.recording.metadata import LAB_METADATA_KEY, read_not_checked, read_rows_not_run
+from sage_results.recording.metadata import (
+    FILE_METADATA_KEY,
+    LAB_METADATA_KEY,
+    ROW_METADATA_KEY,
+    read_not_checked,
+    read_repetition,
+    read_rows_not_run,
+)
 from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
 from sage_results.recording.row_result import read_rows
-from sage_results.recording.rows import format_row_label, split_failures
-from sage_results.recording.run import EVIDENCE_PATH_PREFIX, RecordedTest
+from sage_results.recording.rows import EVIDENCE_PATH_PREFIX, format_row_label, split_failures
+from sage_results.recording.run import RecordedTest
 from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN, UNSUCCESSFUL_OUTCOMES
 from sage_results.report import baseline
 from sage_results.report.failures import RAY_LOGS_FILE_NAME, get_evidence_path, write_evidence_page
@@ -148,12 +155,16 @@ class EvidenceListener:
         if description := self._context.lab_description:
             test.metadata[LAB_METADATA_KEY] = description
             self._recorder.set_lab_description(description)
+        test.metadata[FILE_METADATA_KEY] = source = os.path.relpath(test.source) if test.source else "robot"
         log_file_name = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name
         return self._recorder.end_test(
             *(name, test.parent.full_name, test.status, test.message, event_logs),
             failed_setup_start_time=self._get_failed_setup_start_time(test),
             is_retry=self._is_retry and test.full_name == self._recorder.last_test_name,
-            source=os.path.relpath(test.source) if test.source else "robot",
+            source=source,
+            row=test.metadata.get(ROW_METADATA_KEY, ""),
+            repetition=read_repetition(test),
+            documentation=test.doc,
             line=test.lineno or 0,
             step=failed_step,
             steps_digest=steps_digest,

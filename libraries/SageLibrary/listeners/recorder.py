@@ -12,23 +12,31 @@ from typing import TypedDict
 from robot import result
 from typing_extensions import Unpack
 
-from sage_harness.managers.identity import describe_managers
+from sage_harness.managers.identity import describe_managers, digest_managers
 from sage_harness.observers.evidence import EventLogPaths
 from sage_harness.observers.timeline import Timeline
 from sage_results.recording.about import collect_run_metadata
+from sage_results.recording.account import NO_SCOPE
 from sage_results.recording.files import replace_text
-from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
 from sage_results.recording.invocation import Invocation
-from sage_results.recording.metadata import LAB_METADATA_KEY, MANAGERS_METADATA_KEY, SHARD_METADATA_KEY
-from sage_results.recording.requirements import Requirement, describe_requirements_not_run
+from sage_results.recording.judgement import list_objections
+from sage_results.recording.metadata import (
+    LAB_METADATA_KEY,
+    MANAGERS_DIGEST_METADATA_KEY,
+    MANAGERS_METADATA_KEY,
+    SHARD_METADATA_KEY,
+    read_run_metadata,
+)
 from sage_results.recording.retries import RETRY_SKIP_SUFFIX
 from sage_results.recording.row_result import RowResult
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RecordedTest, Run
 from sage_results.recording.text import to_xml_characters
 from sage_results.recording.verdict import Outcome, determine_test_outcome
+from sage_results.report.baseline import get_run_directory
 from sage_results.report.merged import (
     add_attempt,
     add_robot_results,
+    judge_run,
     merge_with_earlier_run,
     read_earlier_run,
     write_report_of_processes,
@@ -52,6 +60,9 @@ class OptionalTestFields(TypedDict, total=False):
     invocation: Invocation
     steps_digest: str
     slowdown: float
+    row: str
+    repetition: int
+    documentation: str
 
 
 class RunRecorder:
@@ -62,7 +73,8 @@ class RunRecorder:
         self.run: Run | None = None
         self.earlier_run: Run | None = None
         """The run whose failed tests this one repeats by --rerunfailed."""
-        self.requirements: list[Requirement] = []
+        self.scope = NO_SCOPE
+        self._is_part = False
         self._root: result.TestSuite | None = None
 
     def begin_run(self, root: result.TestSuite, directory: Path, earlier_directory: Path | None) -> None:
@@ -70,7 +82,10 @@ class RunRecorder:
         self._root = root
         start_timestamp = root.start_time.astimezone(UTC).isoformat(timespec="seconds")
         self.run = self.run or Run(root.name, start_timestamp, about=collect_run_metadata())
-        self.run.about[MANAGERS_METADATA_KEY] = describe_managers()
+        root.metadata.update(
+            {MANAGERS_METADATA_KEY: describe_managers(), MANAGERS_DIGEST_METADATA_KEY: digest_managers()}
+        )
+        self._is_part = get_run_directory(directory) != directory or SHARD_METADATA_KEY in root.metadata
         self.earlier_run = read_earlier_run(earlier_directory, directory) if earlier_directory else None
         _remove_report(directory)
         if _find_parallel_run(directory):  # pabot leaves the values of all variables here, and CI uploads them
@@ -136,11 +151,10 @@ class RunRecorder:
             self.run.tests.append(test)
         return test
 
-    def describe_requirements_not_run(self, directory: Path, results: Sequence[result.TestCase]) -> str:
-        """Return why this run must not pass although its tests did. A shard or a process of pabot has no reason."""
-        is_part = _find_parallel_run(directory) or (self._root and SHARD_METADATA_KEY in self._root.metadata)
-        run = self._complete_run(results) if self.requirements and not is_part else None
-        return describe_requirements_not_run(run.requirements, run.tests) if run else ""
+    def list_objections(self, results: Sequence[result.TestCase]) -> dict[str, str]:
+        """Return why this run must not pass although its tests did, by the name of the entry."""
+        run = self._complete_run(results) if self.scope.requirements or self.scope.known_failures else None
+        return list_objections(run.tests) if run else {}
 
     def write_interim_report(self, directory: Path, results: Sequence[result.TestCase]) -> None:
         """Write the page and data files of a run that has not ended. The history is not changed."""
@@ -170,13 +184,13 @@ class RunRecorder:
     def _complete_run(self, results: Sequence[result.TestCase]) -> Run | None:
         if self.run is None:
             return None
-        run = add_robot_results(replace(self.run, requirements=self.requirements), results)
+        run = add_robot_results(replace(self.run, scope=self.scope), results)
         run.tests = [replace(test, message=to_xml_characters(test.message)) for test in run.tests]
         if self._root:  # the duration includes setups and teardowns, as on the console
             run.lasted = time.time() - self._root.start_time.timestamp()
-            keys = (APPLICATION_NAME_METADATA_KEY, *CAVEAT_METADATA_KEYS)
-            run.about.update({key: self._root.metadata[key] for key in keys if key in self._root.metadata})
-        return merge_with_earlier_run(run, self.earlier_run) if self.earlier_run else run
+            run.about = {**run.about, **read_run_metadata(self._root)}
+        run = merge_with_earlier_run(run, self.earlier_run) if self.earlier_run else run
+        return judge_run(run, is_part=self._is_part)
 
 
 def _remove_report(directory: Path) -> None:

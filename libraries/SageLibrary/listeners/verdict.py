@@ -20,7 +20,7 @@ from sage_lab import Lab
 from sage_lab.faults import Origin
 from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
 from sage_results.recording.row_result import RowResult, write_rows
-from sage_results.recording.rows import add_row_labels, format_row_label
+from sage_results.recording.rows import FURTHER_FAILURE_HEADING, add_row_labels, format_row_label
 from sage_results.recording.verdict import (
     SUITE_MISTAKE_PATTERN,
     TEST_NOT_RUN_PATTERN,
@@ -181,7 +181,9 @@ def _label_failed_rows(test: running.TestCase, result: result.TestCase) -> None:
 
 
 def _mark_test_failed(result: result.TestCase, problem: Exception) -> None:
-    result.message = "\n\n".join([*([result.message] if result.failed else []), _format_robot_message(problem)])
+    result.message = FURTHER_FAILURE_HEADING.join(
+        [*([result.message] if result.failed else []), _format_robot_message(problem)]
+    )
     result.status = "FAIL"
 
 

@@ -14,7 +14,6 @@ from robot.output.listeners import ListenerFacade  # type: ignore[import-untyped
 from sage_harness.context import Context
 from sage_harness.invocation import find_rerun_output
 from sage_results.recording.accounting import (
-    REQUIREMENTS_NAME,
     REST_OF_RUN_NAME,
     ROBOT_ERRORS_NAME,
     add_entry,
@@ -87,7 +86,7 @@ class RunFollower:
         self._logged_by_step: result.Message | None = None
         self._errors_test: running.TestCase | None = None
         self._report_seconds = 0.0
-        self._has_ended_whole = False
+        self._has_ended_whole = self._has_objected = False
 
     def begin(self) -> None:
         """Replace an earlier run's files before the first setup, so that none is mistaken for this run's."""
@@ -115,7 +114,7 @@ class RunFollower:
         self._running_test = self._failing_test = None
         self._add_test(result)
         self._plan_test_for_errors()
-        self._plan_test_for_requirements()
+        self._plan_tests_for_objections()
         if not TEST_NOT_RUN_PATTERN.match(result.message):  # saving would delay the teardown of a cancelled run
             self._save()
 
@@ -176,15 +175,11 @@ class RunFollower:
             self._errors_test = self._errors_test or self._plan.tests.create(ROBOT_ERRORS_NAME)
             self._errors_test.error = describe_robot_errors(self._errors)
 
-    def _plan_test_for_requirements(self) -> None:
-        """After the last test, let a run that has left a requirement open end with a test that fails."""
-        is_last_test = self._recorder.requirements and self._finished_count >= self._plan.test_count
-        if (
-            is_last_test
-            and not self._is_own_rerun
-            and (message := self._recorder.describe_requirements_not_run(self._directory, self._list_results("")))
-        ):
-            self._plan.tests.create(REQUIREMENTS_NAME).error = message
+    def _plan_tests_for_objections(self) -> None:
+        """After the last test, let a run that has left a requirement open, or has a stale list, end with a failure."""
+        if self._finished_count >= self._plan.test_count and not (self._is_own_rerun or self._has_objected):
+            for name, message in self._recorder.list_objections(self._list_results("")).items():
+                self._plan.tests.create(name).error, self._has_objected = message, True
 
     def _save(self) -> None:
         message = self._describe_interruption("was interrupted, or is still running")

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
+from difflib import get_close_matches
 
-from sage_cli.chinese_words import translate_name
-from sage_harness.spreadsheets.table_file import Table
-from sage_harness.vocabulary.choices import format_suggestion, normalise_name
+from sage_cli.chinese_words import translate_name, translate_units
+from sage_harness.spreadsheets.own_columns import MIN_SIMILARITY, check_own_column
+from sage_harness.spreadsheets.table_file import CellRows, Table, find_headings
+from sage_harness.vocabulary.choices import normalise_name
+from sage_lab.durations import read_seconds
 from sage_lab.faults import catalogue
 
 
@@ -38,6 +42,12 @@ _COLUMN_BY_OTHER_NAME = {
     "over": "repaired",
     "labels": "tags",
 }
+REQUIRED_COLUMNS = ("fault", "target")
+_COLUMNS_OF_LISTS = {"message", "text"}
+_TIME_HEADING_PATTERN = re.compile(
+    r"repair|notic|detect|recover|time|limit|within|duration|\b(s|secs?|seconds|ms|min|sla|rto)\b", re.IGNORECASE
+)
+_UNIT_PATTERN = re.compile(r"\d ?[^\W\d]")
 _OPTION_PREFIX = "option "
 """Sets an option apart from a column of the same name, as in ``option name``."""
 
@@ -54,22 +64,43 @@ def find_option(column: str) -> str:
     return "" if column in COLUMNS else names.get(column.removeprefix(_OPTION_PREFIX), "")
 
 
+def is_fault_heading(heading: str) -> bool:
+    return name_column(heading) == "fault"
+
+
+def is_fault_table(rows: CellRows) -> bool:
+    """Return whether rows are meant as a fault table, even with a misspelt heading or fault."""
+    number, headings = find_headings(rows, lambda heading: name_column(heading) in REQUIRED_COLUMNS)
+    columns = {name_column(heading) for heading in headings if normalise_name(heading) != "kind"}
+    if columns >= set(REQUIRED_COLUMNS):
+        return True
+    if not columns & set(REQUIRED_COLUMNS) or columns & _COLUMNS_OF_LISTS:
+        return False
+    faults = {kind.name for kind in catalogue()}
+    cells = (cell for row, own in rows.items() if row > number for cell in own)
+    return any(normalise_name(translate_name(cell, "faults")) in faults for cell in cells)
+
+
 def index_columns(table: Table) -> dict[str, int]:
-    """Return the position of each column. Raises ValueError for one that nothing would read, or that is missing."""
+    """Return the position of each column that is read. Raises ValueError for a misspelt or missing one."""
     indexes: dict[str, int] = {}
     for index, heading in enumerate(table.headings):
         column, place = name_column(heading), table.locate(table.heading_row, index)
-        if not heading:
-            if any(cells[index] for cells in table.rows.values()):
-                raise ValueError(f"{place}: this column has values but no heading; name it, for example 'notes'")
-        elif column not in COLUMNS and not find_option(column):
-            raise ValueError(
-                f"{place}: unknown column '{heading}'{format_suggestion(column, COLUMNS)} Remove it, or use one of "
-                f"{', '.join(COLUMNS)}, or a fault's option"
-            )
-        elif indexes.setdefault(column, index) != index:
+        if column not in COLUMNS and not find_option(column):
+            options = [normalise_name(option.name) for kind in catalogue() for option in kind.options]
+            names = [*COLUMNS, *get_close_matches(column, options, n=1, cutoff=MIN_SIMILARITY)]
+            check_own_column(table, index, names, "it seems to have times" if _has_times(table, index) else "")
+        elif indexes.setdefault(column, index) != index and column != "notes":
             raise ValueError(f"{place}: '{heading}' and '{table.headings[indexes[column]]}' are one column; remove one")
-    for column in ("fault", "target"):
+    for column in REQUIRED_COLUMNS:
         if column not in indexes:
-            raise ValueError(f"{table.path}, row {table.heading_row}: there is no column '{column}'; add it")
+            raise ValueError(f"{table.name}, row {table.heading_row}: there is no column '{column}'; add it")
     return indexes
+
+
+def _has_times(table: Table, index: int) -> bool:
+    """Return whether a column has only durations, which the team may take for limits that are checked."""
+    cells = [own[index] for own in table.rows.values() if own[index]]
+    if not cells or any(":" in cell or read_seconds(translate_units(cell)) is None for cell in cells):
+        return False
+    return bool(_TIME_HEADING_PATTERN.search(table.headings[index]) or any(map(_UNIT_PATTERN.search, cells)))

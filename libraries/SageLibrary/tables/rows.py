@@ -12,7 +12,8 @@ from typing import TypeVar
 
 from sage_apps.judge.promise import Promise
 from sage_cli.chinese_words import translate_name
-from sage_harness.spreadsheets.table_file import Table, read_table
+from sage_harness.spreadsheets.own_columns import describe_own_cells
+from sage_harness.spreadsheets.table_file import Table, read_tables, require_rows
 from sage_harness.vocabulary.choices import format_suggestion, normalise_name
 from sage_harness.vocabulary.command import check_command
 from sage_harness.vocabulary.faults import PSEUDO_FAULT_NAMES, Faults, group_options_by_fault
@@ -21,7 +22,14 @@ from sage_harness.vocabulary.shell_words import split_shell_words
 from sage_harness.vocabulary.target import Target
 from sage_harness.vocabulary.times import parse_timedelta
 from sage_harness.vocabulary.workload import Workload
-from SageLibrary.tables.columns import COLUMNS_OF_ANY_ROW, EXPECTATIONS, find_option, index_columns, name_column
+from SageLibrary.tables.columns import (
+    COLUMNS_OF_ANY_ROW,
+    EXPECTATIONS,
+    find_option,
+    index_columns,
+    is_fault_heading,
+    is_fault_table,
+)
 from SageLibrary.translation import readers
 
 ValueT = TypeVar("ValueT")
@@ -41,22 +49,27 @@ class FaultRow:
     named_arguments: dict[str, str]
     tags: list[str]
     notes: str
+    """The row's notes, and the cells of the team's own columns."""
+    sheet: str
 
 
 def read_fault_table(path: Path, timeout_seconds: float) -> list[FaultRow]:
     """Return a table's rows, each with a name of its own. Raises ValueError with the first mistake of every row."""
-    table = read_table(path, lambda heading: name_column(heading) == "fault")
-    indexes, rows, problems = index_columns(table), [], []
-    for number in table.rows:
-        try:
-            rows.append(_RowReader(table, indexes, number).read(timeout_seconds))
-        except ValueError as error:
-            problems.append(str(error))
+    rows, problems = [], []
+    for table in require_rows(read_tables(path, is_fault_heading, is_fault_table)):
+        indexes = index_columns(table)
+        for number in table.rows:
+            try:
+                rows.append(_RowReader(table, indexes, number).read(timeout_seconds))
+            except ValueError as error:
+                problems.append(str(error))
     if problems:
         raise ValueError("\n".join(problems))
     counts = Counter(normalise_name(row.name) for row in rows)
     return [
-        replace(row, name=f"{row.name} (row {row.number})") if counts[normalise_name(row.name)] > 1 else row
+        replace(row, name=f"{row.name} ({f'{row.sheet} row'.strip()} {row.number})")
+        if counts[normalise_name(row.name)] > 1
+        else row
         for row in rows
     ]
 
@@ -96,7 +109,9 @@ class _RowReader:
                 named[option] = text
         name = " ".join(cells.get("name", f"{faults} on {target}").split())
         keyword = EXPECTATIONS[expect].keyword
-        return FaultRow(self._number, name, keyword, arguments, named, self._split("tags"), cells.get("notes", ""))
+        own_cells = describe_own_cells(self._table, self._number, self._indexes.values())
+        notes = "\n".join(filter(None, [cells.get("notes", ""), *own_cells]))
+        return FaultRow(self._number, name, keyword, arguments, named, self._split("tags"), notes, self._table.sheet)
 
     def _read_expectation(self) -> str:
         """Return the row's expectation. Raises ValueError unless the row fills the columns that belong to it."""
@@ -145,4 +160,4 @@ class _RowReader:
         except ValueError as error:
             is_present = column in self._indexes
             place = self._table.locate(self._number, self._indexes[column]) if is_present else ""
-            raise ValueError(f"{place or f'{self._table.path}, row {self._number}'}: {error}") from error
+            raise ValueError(f"{place or f'{self._table.name}, row {self._number}'}: {error}") from error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 from contextlib import suppress
 from importlib import metadata, util
@@ -11,22 +12,38 @@ from sage_cli import DISTRIBUTION, VERSION
 from sage_harness.managers.choice import DEFAULT_MANAGER_MODULE, YAML_SUFFIXES, get_selected_manager
 from sage_results.recording.about import describe_commit
 
+_FILE_SUFFIXES = (*YAML_SUFFIXES, ".py")
+
 
 def describe_managers() -> str:
     """Return the selected managers' name, version, path and commit, as far as they have these."""
-    name, path, version, commit = get_selected_manager(), Path(), "", ""
-    if name.endswith((*YAML_SUFFIXES, ".py")):
-        path = Path(name).absolute()
-    else:
-        with suppress(ImportError, ValueError):
-            spec = util.find_spec(name)
-            path = Path(spec.origin or "") if spec else path
-        path = path.parent if path.name == "__init__.py" else path
-        version, commit = _read_installation(name.partition(".")[0], path)
+    name, path = get_selected_manager(), _locate_managers()
+    version, commit = ("", "") if name.endswith(_FILE_SUFFIXES) else _read_installation(name.partition(".")[0], path)
     if not path.is_absolute():
         return name
     commit = describe_commit(path) or commit
     return f"{f'{name} {version}'.strip()} in {path}, {f'commit {commit}' if commit else 'no known commit'}"
+
+
+def digest_managers() -> str:
+    """Return a digest of the managers' source, which is the same wherever one build is installed."""
+    path, digest = _locate_managers(), hashlib.sha256()
+    files = sorted(path.rglob("*")) if path.is_absolute() and path.is_dir() else [path]
+    for file in files:
+        if file.suffix in (*_FILE_SUFFIXES, ".sh") and file.is_file():
+            digest.update(bytes(file.relative_to(path)) + b"\0" + file.read_bytes())
+    return digest.hexdigest()[:12]
+
+
+def _locate_managers() -> Path:
+    """Return the absolute path of the selected managers' file or package, or a relative one if there is none."""
+    name, path = get_selected_manager(), Path()
+    if name.endswith(_FILE_SUFFIXES):
+        return Path(name).absolute()
+    with suppress(ImportError, ValueError):
+        spec = util.find_spec(name)
+        path = Path(spec.origin or "") if spec else path
+    return path.parent if path.name == "__init__.py" else path
 
 
 def _read_installation(package: str, path: Path) -> tuple[str, str]:

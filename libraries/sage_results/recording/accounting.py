@@ -14,7 +14,9 @@ ROBOT_ERRORS_NAME = "Errors Outside Tests"
 """The entry for errors after which Robot goes on without a file, a row, a setting or a listener."""
 REQUIREMENTS_NAME = "Requirements Not Run"
 """The entry for listed requirements that a run without any failure has not shown."""
-ENTRY_NAMES = frozenset({REST_OF_RUN_NAME, ROBOT_ERRORS_NAME, REQUIREMENTS_NAME})
+STALE_LINES_NAME = "Known Failures That Are Gone"
+"""The entry for listed failures whose tests have passed."""
+ENTRY_NAMES = frozenset({REST_OF_RUN_NAME, ROBOT_ERRORS_NAME, REQUIREMENTS_NAME, STALE_LINES_NAME})
 """The names of the results that stand for no test of a suite."""
 
 
@@ -37,12 +39,17 @@ def add_entry(root: result.TestSuite, name: str, message: str) -> None:
 
 
 def list_robot_errors(results: result.Result) -> list[str]:
-    """Return the errors of a finished run, without those that a step merely logged."""
-    errors = [message for message in results.errors if message.level == "ERROR"]
-    logged = _LoggedErrors()
+    return [message.message for message in results.errors if message.level == "ERROR"]
+
+
+def demote_logged_errors(results: result.Result) -> None:
+    """Turn the errors that a step merely logged into warnings. After a merge, that step may be gone."""
+    errors, logged = [message for message in results.errors if message.level == "ERROR"], _LoggedErrors()
     if errors:
         results.suite.visit(logged)
-    return [error.message for error in errors if (error.timestamp, error.message) not in logged.keys]
+    for error in errors:
+        if (error.timestamp, error.message) in logged.keys:
+            error.level = "WARN"
 
 
 class _LoggedErrors(result.ResultVisitor):  # type: ignore[misc]  # it has no type hints

@@ -17,6 +17,15 @@ def migrate_event(event: JsonObject) -> JsonObject:
     return migrated
 
 
+def migrate_run(run: JsonObject) -> JsonObject:
+    """Give the content of ``run.json`` its scope. In 0.7.0, each requirement named the tests that it had matched."""
+    requirements = [
+        {**one, "tests": list(dict.fromkeys([*one["tests"], *(name for _, name in one["expected"])]))}
+        for one in run.get("requirements", ())
+    ]
+    return {"scope": {"requirements": requirements}, **run}
+
+
 def migrate_recordings(recordings: JsonObject) -> JsonObject:
     """Convert the content of ``recordings.json`` to that of ``run.json``, which release 0.1.0 did not write.
 

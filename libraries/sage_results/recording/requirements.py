@@ -1,16 +1,15 @@
-"""Answers a list of requirements with the results of a run."""
+"""Answers a list of requirements with the results of tests."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Sequence
+from dataclasses import dataclass
 from enum import StrEnum
-from pathlib import PurePath
-from typing import Protocol
 
+from sage_results.recording.identity import Identity
 from sage_results.recording.selection import Selector
-from sage_results.recording.verdict import InconclusiveError, Outcome, compute_overall_verdict
+from sage_results.recording.verdict import InconclusiveError, Outcome
 
 
 class RequirementState(StrEnum):
@@ -19,6 +18,7 @@ class RequirementState(StrEnum):
     FAILED = "failed"
     NOT_RUN = "not run"
     WITHOUT_TEST = "without a test"
+    ACCEPTED = "accepted"
     PASSED = "passed"
 
 
@@ -30,25 +30,16 @@ class Requirement:
     text: str = ""
     tests: tuple[str, ...] = ()
     tags: tuple[str, ...] = ()
-    expected: tuple[tuple[str, str], ...] = ()
-    """The file and name of each test that the patterns match in the run's suites, selected or not."""
 
 
-class Result(Protocol):
-    """The fields of a finished test that decide a requirement."""
+@dataclass(frozen=True)
+class Showing:
+    """The best answer that one result of a test allows its requirements, and that result in words."""
 
-    @property
-    def short_name(self) -> str: ...
-    @property
-    def source(self) -> str: ...
-    @property
-    def tags(self) -> Sequence[str]: ...
-    @property
-    def outcome(self) -> Outcome: ...
-    @property
-    def not_checked(self) -> Sequence[str]: ...
-    @property
-    def rows_not_run(self) -> Sequence[str]: ...
+    identity: Identity
+    tags: tuple[str, ...]
+    state: RequirementState
+    text: str
 
 
 @dataclass(frozen=True)
@@ -67,22 +58,18 @@ class RequirementAnswer:
         return "; ".join(others or [name for name, _ in self.tests])
 
 
-def answer_requirements(requirements: Sequence[Requirement], tests: Sequence[Result]) -> list[RequirementAnswer]:
-    """Answer each requirement. It passes only if every entry has a test, and each such test ran whole and passed."""
-    selector = Selector((test, test.short_name, test.tags) for test in tests)
+def answer_requirements(requirements: Sequence[Requirement], showings: Sequence[Showing]) -> list[RequirementAnswer]:
+    """Give each requirement the worst state of its tests. An entry without a test is not run."""
+    selector = Selector((showing, str(showing.identity), showing.tags) for showing in showings)
     return [_answer(requirement, selector) for requirement in requirements]
 
 
-def describe_requirements_not_run(requirements: Sequence[Requirement], tests: Sequence[Result]) -> str:
-    """Return why a whole run must not pass although its tests did, or an empty string.
-
-    A run with a failure needs no such reason, and a rerun may still complete its requirements.
-    """
-    if not requirements or compute_overall_verdict(test.outcome for test in tests) is not Outcome.PASSED:
-        return ""
-    answers = answer_requirements(requirements, tests)
+def describe_open_requirements(answers: Sequence[RequirementAnswer]) -> str:
+    """Return the message of a run that has left requirements open, or an empty string."""
     lines = [f"  {one.name}: {one.details}" for one in answers if one.state is RequirementState.NOT_RUN]
-    summary = "not all requirements were run. Run their tests on a lab that can, or take them off the list:"
+    summary = (
+        "not all requirements were run. Run their tests on a lab that can, and give 'sage-test verdict' both runs:"
+    )
     return "\n".join([f"{InconclusiveError.__name__}: {summary}", *lines]) if lines else ""
 
 
@@ -92,33 +79,15 @@ def count_answers(answers: Sequence[RequirementAnswer]) -> str:
     return ", ".join(f"{counts[state]} {state}" for state in RequirementState if counts[state])
 
 
-def merge_requirements(lists: Iterable[Sequence[Requirement]]) -> list[Requirement]:
-    """Join the requirements of the parts of a run, each of which may know only its own suites."""
-    merged: dict[str, Requirement] = {}
-    for requirement in (requirement for requirements in lists for requirement in requirements):
-        known = merged.get(requirement.name, requirement)
-        merged[requirement.name] = replace(known, expected=tuple(dict.fromkeys(known.expected + requirement.expected)))
-    return list(merged.values())
-
-
-def _answer(requirement: Requirement, selector: Selector[Result]) -> RequirementAnswer:
+def _answer(requirement: Requirement, selector: Selector[Showing]) -> RequirementAnswer:
     entries = [(name, selector.find_named(name)) for name in requirement.tests]
     entries += [(f"tag {tag}", selector.find_tagged(tag)) for tag in requirement.tags]
-    matched = [*{id(test): test for _, own_tests in entries for test in own_tests}.values()]
-    ran = {(PurePath(test.source).name, test.short_name) for test in matched}
-    missing = [name for file, name in requirement.expected if (file, name) not in ran]
-    missing += [entry for entry, own_tests in entries if not own_tests]
-    results = [(test.short_name, _describe_result(test)) for test in matched]
-    results += [(name, "not in this run") for name in dict.fromkeys(missing)]
-    if any(test.outcome in {Outcome.FAILED, Outcome.FLAKY} for test in matched):
-        state = RequirementState.FAILED
-    elif any(result != Outcome.PASSED for _, result in results):
-        state = RequirementState.NOT_RUN
-    else:
-        state = RequirementState.PASSED if results else RequirementState.WITHOUT_TEST
-    return RequirementAnswer(requirement.name, requirement.text, state, tuple(results))
-
-
-def _describe_result(test: Result) -> str:
-    is_partial = test.outcome is Outcome.PASSED and (test.not_checked or test.rows_not_run)
-    return "passed only in part" if is_partial else test.outcome.value
+    showings = [
+        showing
+        for entry, matched in entries
+        for showing in matched or [Showing(Identity("", entry), (), RequirementState.NOT_RUN, "not in this run")]
+    ]
+    states = {showing.state for showing in showings}
+    state = next((state for state in RequirementState if state in states), RequirementState.WITHOUT_TEST)
+    results = tuple(dict.fromkeys((str(showing.identity), showing.text) for showing in showings))
+    return RequirementAnswer(requirement.name, requirement.text, state, results)

@@ -6,8 +6,7 @@ import re
 
 from sage_results.recording.advice import ADVICE_PREFIX
 from sage_results.recording.row_result import Injection, PromiseRecord, PromiseState, RowResult
-from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
-from sage_results.recording.run import EVIDENCE_PATH_PREFIX
+from sage_results.recording.rows import EVIDENCE_PATH_PREFIX, ROW_LABEL_REGEX, split_failures
 from sage_results.recording.text import to_plain_text_lines
 from sage_results.recording.verdict import Outcome
 

@@ -14,6 +14,7 @@ from functools import cache
 from pydantic import TypeAdapter, ValidationError
 from robot import result
 
+from sage_results.recording.metadata import protect_json
 from sage_results.recording.verdict import Outcome
 from sage_results.recording.work import format_latency
 
@@ -114,9 +115,7 @@ def write_rows(test: result.TestCase, rows: Sequence[RowResult]) -> None:
     """Replace the rows in a test's metadata."""
     test.metadata.pop(ROWS_METADATA_KEY, None)
     if rows:
-        text = _get_adapter().dump_json(tuple(rows)).decode()
-        # Robot's log would turn "[address|text]" and URLs in an application's output into links and images.
-        test.metadata[ROWS_METADATA_KEY] = text.replace("|", r"\u007c").replace("://", r":\/\/")
+        test.metadata[ROWS_METADATA_KEY] = protect_json(_get_adapter().dump_json(tuple(rows)).decode())
 
 
 def read_rows(test: result.TestCase) -> tuple[RowResult, ...]:

@@ -6,6 +6,10 @@ import re
 from collections.abc import Sequence
 
 TEARDOWN_FAILURE_HEADING = "\n\nAlso teardown failed:"
+FURTHER_FAILURE_HEADING = "\n\nAlso failed:\n"
+"""The heading of a failure that an automatic check adds to that of a step."""
+EVIDENCE_PATH_PREFIX = "\n\nEvidence of every node:"
+_LATER_FAILURE_PATTERN = re.compile(r"\n\nAlso (?:(?:parent suite |keyword )?teardown )?failed:\n?")
 MULTIPLE_FAILURES_HEADING = "Several failures occurred:"
 FAILURE_SEPARATOR_PATTERN = re.compile(r"\n\n\d+\) ")
 ROW_LABEL_REGEX = r"(?:(?!: ).)+?\.robot:\d+(?: (?:(?!: ).)*)?: "
@@ -24,6 +28,31 @@ def split_failures(message: str) -> list[str]:
         for failure in FAILURE_SEPARATOR_PATTERN.split(test_message)
         if not failure.endswith(MULTIPLE_FAILURES_HEADING)
     ]
+
+
+def split_all_failures(message: str) -> list[str]:
+    """Split a test's message into the failures of its rows, its teardowns and the automatic checks."""
+    parts = _LATER_FAILURE_PATTERN.split(re.sub(f"{EVIDENCE_PATH_PREFIX}.*", "", message))
+    return [failure for part in parts for failure in split_failures(part)]
+
+
+def get_row_cells(failure: str) -> str:
+    """Return the cells in the row's label before a failure, or an empty string if it has none."""
+    label = re.match(ROW_LABEL_REGEX, failure)
+    return re.split(r"\.robot:\d+ ?", label[0][:-2], maxsplit=1)[1] if label else ""
+
+
+def remove_row_label(failure: str) -> str:
+    return re.sub(f"^{ROW_LABEL_REGEX}", "", failure)
+
+
+def is_row_selected(cells: Sequence[object], first_words: str) -> bool:
+    """Return whether a row begins with these words. "raylet killed on worker-1" selects a fault and its target."""
+    row, start = (
+        [word for cell in texts for word in str(cell).lower().replace(",", " ").split() if word != "on"]
+        for texts in (cells, [first_words])
+    )
+    return row[: len(start)] == start
 
 
 def format_row_label(suite_path: str, line_number: int, arguments: Sequence[str]) -> str:

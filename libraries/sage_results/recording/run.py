@@ -13,16 +13,19 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsupported_format
+from sage_results.recording.account import NO_SCOPE, Scope
 from sage_results.recording.figures import FaultTimings, measure_fault_timings, measure_ray_detection_time
 from sage_results.recording.files import replace_text
+from sage_results.recording.identity import Identity
 from sage_results.recording.invocation import Invocation
 from sage_results.recording.metadata import LAB_METADATA_KEY, MANAGERS_METADATA_KEY
-from sage_results.recording.migration import migrate_recordings
+from sage_results.recording.migration import migrate_recordings, migrate_run
 from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.recording import RayObservation, Recording
-from sage_results.recording.requirements import Requirement
+from sage_results.recording.requirements import RequirementAnswer
 from sage_results.recording.row_result import RowResult
-from sage_results.recording.verdict import Outcome
+from sage_results.recording.rows import EVIDENCE_PATH_PREFIX
+from sage_results.recording.verdict import Outcome, determine_test_outcome
 
 RECORDINGS_FILE_NAME = "recordings.json"
 RUN_FILE_NAME = "run.json"
@@ -30,7 +33,6 @@ RUN_FILE_NAME = "run.json"
 
 The file allows one report to be rebuilt from several reruns or parallel suites.
 """
-EVIDENCE_PATH_PREFIX = "\n\nEvidence of every node:"
 
 
 class NewerRunError(ValueError):
@@ -75,6 +77,23 @@ class RecordedTest:
     """A digest of the test's steps as they are written, which tells whether it was edited between two runs."""
     slowdown: float = 1.0
     """The slowdown of the lab that the test ran on."""
+    row: str = ""
+    """The first words of the rows, if the run took only these from the test's table."""
+    repetition: int = 1
+    run: str = ""
+    """The name of the test's run, among several that are judged together."""
+    tickets: tuple[str, ...] = ()
+    """The tickets of the test's known failures."""
+    documentation: str = ""
+
+    @classmethod
+    def make_entry(cls, suite: str, name: str, message: str) -> RecordedTest:
+        """Return a failure that stands for no test of a suite."""
+        return cls(name, suite, determine_test_outcome("FAIL", message), message, Recording(0, 0), [], source="")
+
+    @property
+    def identity(self) -> Identity:
+        return Identity.of(self.source, self.name, self.row, self.repetition)
 
     @classmethod
     def from_recording(
@@ -82,10 +101,6 @@ class RecordedTest:
     ) -> RecordedTest:
         """Create a recorded test, and compute its fault timings from the recording."""
         return cls(name, suite, outcome, message, recording, measure_fault_timings(recording))
-
-    @property
-    def short_name(self) -> str:
-        return self.name
 
     @property
     def full_name(self) -> str:
@@ -114,7 +129,8 @@ class Run:
     """Metadata about the run, such as its commit, machine and user. The keys are the labels that the report shows."""
     lasted: float | None = None
     """The run's duration in seconds, including setups and teardowns."""
-    requirements: list[Requirement] = field(default_factory=list)
+    scope: Scope = NO_SCOPE
+    answers: list[RequirementAnswer] = field(default_factory=list)
 
     @property
     def seconds(self) -> float:
@@ -215,8 +231,8 @@ class Run:
         content = _try_read_json(path)
         _reject_newer_format(path, content)
         try:
-            return _get_adapter().validate_python(content if has_run_file else migrate_recordings(content))
-        except (KeyError, TypeError, ValueError) as error:
+            return _get_adapter().validate_python(migrate_run(content) if has_run_file else migrate_recordings(content))
+        except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise ValueError(f"{path} is not a complete recording of a run; run the suites again") from error
 
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import errno
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
 from enum import StrEnum
+from typing import Protocol
 
-from sage_results.recording.retries import RETRY_PASSED_PATTERN, list_attempts
+from sage_results.recording.retries import KNOWN_STATUS, RETRY_PASSED_PATTERN, list_attempts
 from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
 
 ERROR_TYPE_PATTERN = re.compile(
@@ -24,6 +26,7 @@ SUITE_MISTAKE_PATTERN = re.compile(
 """Matches the errors of a step that is written wrongly."""
 TEST_NOT_RUN_PATTERN = re.compile("Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-")
 """Matches the message of a test that never ran because the run was stopped. Robot counts such a test as failed."""
+STALE_LINE_PREFIX = "a known failure is gone"
 INTERRUPTED_MESSAGE = "Execution terminated by signal"
 """Robot's message for a test interrupted by Ctrl-C."""
 
@@ -35,6 +38,23 @@ class Outcome(StrEnum):
     INFRA = "infra"
     INCONCLUSIVE = "inconclusive"
     SKIPPED = "skipped"
+    KNOWN = "known"
+
+
+class Attempt(Protocol):
+    @property
+    def outcome(self) -> Outcome: ...
+    @property
+    def message(self) -> str: ...
+
+
+@dataclass(frozen=True)
+class AttemptResult:
+    """One execution of a test."""
+
+    outcome: Outcome
+    message: str
+    lab: str = ""
 
 
 class InfraError(AssertionError):
@@ -64,7 +84,8 @@ class DeadlineError(AssertionError):
 OUTCOME_BY_ERROR_TYPE = {InfraError.__name__: Outcome.INFRA, InconclusiveError.__name__: Outcome.INCONCLUSIVE}
 UNSUCCESSFUL_OUTCOMES = (Outcome.FAILED, Outcome.INFRA, Outcome.INCONCLUSIVE)
 """The unsuccessful outcomes, most severe first."""
-OUTCOMES_BY_SEVERITY = (*UNSUCCESSFUL_OUTCOMES, Outcome.FLAKY, Outcome.PASSED)
+OUTCOMES_BY_SEVERITY = (*UNSUCCESSFUL_OUTCOMES, Outcome.FLAKY, Outcome.KNOWN, Outcome.PASSED)
+GREEN_OUTCOMES = (Outcome.KNOWN, Outcome.PASSED)
 FLAKY_TAG = "flaky"
 """The tag for a test that failed at first but passed when it was rerun."""
 
@@ -77,6 +98,7 @@ OUTCOME_EXPLANATIONS = {
         "too little was shown: a test could not run, a fault hit no work, a promise lacks evidence, "
         "or the run was stopped"
     ),
+    Outcome.KNOWN: "nothing failed but the known failures",
     Outcome.SKIPPED: "not run here; each test gives its reason",
 }
 
@@ -96,8 +118,29 @@ def compute_overall_verdict(outcomes: Iterable[Outcome]) -> Outcome:
 
     The verdict is inconclusive if there were no tests or all were skipped.
     """
+    worst = _find_worst(outcomes, Outcome.INCONCLUSIVE)
+    return Outcome.PASSED if worst is Outcome.KNOWN else worst
+
+
+def combine_attempts(attempts: Sequence[Attempt]) -> Outcome:
+    """Return the outcome of a test's attempts, oldest first: flaky if only the last passed, or else the worst.
+
+    An attempt that Ctrl-C ended or prevented counts only if there is no other.
+    """
+    outcomes = [attempt.outcome for attempt in attempts if not was_cut_short(attempt)]
+    worst = _find_worst(outcomes, Outcome.SKIPPED if outcomes else Outcome.INCONCLUSIVE)
+    has_recovered = worst in UNSUCCESSFUL_OUTCOMES and outcomes[-1:] in ([Outcome.PASSED], [Outcome.FLAKY])
+    return Outcome.FLAKY if has_recovered else worst
+
+
+def was_cut_short(attempt: Attempt) -> bool:
+    is_stopped = TEST_NOT_RUN_PATTERN.match(attempt.message) or INTERRUPTED_MESSAGE in attempt.message
+    return attempt.outcome is Outcome.INCONCLUSIVE and bool(is_stopped)
+
+
+def _find_worst(outcomes: Iterable[Outcome], default: Outcome) -> Outcome:
     distinct_outcomes = set(outcomes)
-    return next((outcome for outcome in OUTCOMES_BY_SEVERITY if outcome in distinct_outcomes), Outcome.INCONCLUSIVE)
+    return next((outcome for outcome in OUTCOMES_BY_SEVERITY if outcome in distinct_outcomes), default)
 
 
 def is_application_failure(messages: Iterable[str]) -> bool:
@@ -113,12 +156,15 @@ def is_application_failure(messages: Iterable[str]) -> bool:
     return error_types == {ApplicationError.__name__}
 
 
-def explain_verdict(verdict: Outcome, failure_messages: Iterable[str]) -> str:
-    """Return a sentence that explains a test run's verdict.
+def explain_verdict(tests: Sequence[Attempt]) -> str:
+    """Return a sentence that explains the verdict of these tests.
 
-    If all ``failure_messages`` report an ApplicationError, the sentence blames the application instead of the cluster.
+    If all failures report an ApplicationError, the sentence blames the application instead of the cluster.
     """
-    messages = list(failure_messages)
+    verdict = _find_worst((test.outcome for test in tests), Outcome.INCONCLUSIVE)
+    messages = [test.message for test in tests if test.outcome is Outcome.FAILED]
+    if messages and all(message.startswith(STALE_LINE_PREFIX) for message in messages):
+        return "a test passes that the list of known failures still has"
     if verdict is Outcome.FAILED and is_application_failure(messages):
         return "the application failed without any fault: this says nothing about the cluster or its managers"
     failures = [failure for message in messages for failure in split_failures(message)]
@@ -140,14 +186,17 @@ def determine_test_outcome(status: str, message: str, tags: Collection[str] = ()
 
     If a test has several errors, the most severe outcome is returned. An additional error in the teardown is ignored.
     """
-    failures = [text for own_status, text in list_attempts(status, message) if own_status == "FAIL"]
-    if status == "PASS":
-        has_failed = any(not TEST_NOT_RUN_PATTERN.match(text) for text in failures)
-        is_flaky = FLAKY_TAG in tags or has_failed or RETRY_PASSED_PATTERN.search(message)
-        return Outcome.FLAKY if is_flaky else Outcome.PASSED
-    if status != "FAIL":
-        return Outcome.SKIPPED
-    return compute_overall_verdict(map(_classify_attempt, failures or [message]))
+    return combine_attempts(read_attempts(status, message, tags))
+
+
+def read_attempts(status: str, message: str, tags: Collection[str] = ()) -> tuple[AttemptResult, ...]:
+    """Return the attempts in Robot's result of a test, oldest first."""
+    is_flaky = FLAKY_TAG in tags or RETRY_PASSED_PATTERN.search(message)
+    outcomes = {"PASS": Outcome.FLAKY if is_flaky else Outcome.PASSED, KNOWN_STATUS: Outcome.KNOWN}
+    return tuple(
+        AttemptResult(_classify_attempt(text) if own == "FAIL" else outcomes.get(own, Outcome.SKIPPED), text)
+        for own, text in reversed(list_attempts(status, message))
+    )
 
 
 def _classify_attempt(message: str) -> Outcome:
@@ -155,10 +204,10 @@ def _classify_attempt(message: str) -> Outcome:
         return Outcome.INCONCLUSIVE
     # The error type is read from the start of each failure message, because nothing else about an error is preserved
     # through test templates, setups, teardowns, merged results and `rebot`.
-    return compute_overall_verdict(map(_classify_failure, split_failures(message)))
+    return compute_overall_verdict(map(classify_failure, split_failures(message)))
 
 
-def _classify_failure(failure: str) -> Outcome:
+def classify_failure(failure: str) -> Outcome:
     if INTERRUPTED_MESSAGE in failure:
         return Outcome.INCONCLUSIVE
     match = ERROR_TYPE_PATTERN.match(failure)

@@ -6,8 +6,8 @@ import math
 from collections.abc import Mapping, Sequence
 
 from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome
+from sage_results.report.finished_test import MAX_REASON_LENGTH, FinishedTest
 from sage_results.report.markdown import escape_markdown
-from sage_results.report.summary import MAX_REASON_LENGTH, FinishedTest
 
 FIRST_COLUMN_TITLE = "test"
 Z_SCORE_95_PERCENT = 1.959964

@@ -45,11 +45,6 @@ RAY_EVENT_TIME_PATTERN = re.compile(r'"timestamp": ?"?(\d{10})')
 TIMESTAMP_PATTERN = re.compile(r"\[?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:[,.](\d{3}))?")
 STATE_DUMP_MARKER = "[state-dump]"
 MAX_ERROR_CHARACTERS = 300
-GENERATED_TEST_NAME_PATTERN = re.compile(r": | #\d+$")
-"""Matches the test names that `sage-test run` generates for table rows and repetitions.
-
-The plain ``robot`` command does not know these names.
-"""
 OPTIONS_OF_SAGE_TEST = ("--variable", "--variablefile")
 RERUN_ENVIRONMENT_VARIABLES = (
     "SAGE_LAB_PROVIDER",
@@ -215,11 +210,11 @@ def build_rerun_command(test: RecordedTest) -> str:
     invocation = test.invocation
     environment = {name: os.environ.get(name, "") for name in RERUN_ENVIRONMENT_VARIABLES} | test.lab_environment
     options = [*invocation.options, *invocation.seeds, *([("--parseinclude", test.source)] if invocation.root else [])]
-    program, selection = ["robot"], ("--test", glob_escape(test.name))
+    program, selection = ["robot"], ("--test", glob_escape(str(test.identity)))
     if invocation.is_generated:
         selection = ("--variable", f"DYNAMICTEST:{test.suite.rpartition('.')[2]}.{test.name}")
-    elif GENERATED_TEST_NAME_PATTERN.search(test.name) or test.source.lower().endswith((".csv", ".xlsx")):
-        program, selection = ["sage-test", "run"], ("--test", test.name)
+    elif test.row or test.source.lower().endswith((".csv", ".xlsx")):  # plain robot does not know these tests
+        program = ["sage-test", "run"]
         others = [word for option in options if option[0] not in OPTIONS_OF_SAGE_TEST for word in option]
         environment["ROBOT_OPTIONS"] = shlex.join(others)
         options = [option for option in options if option[0] in OPTIONS_OF_SAGE_TEST]

@@ -15,21 +15,20 @@ from robot.result import Result, TestSuite  # type: ignore[import-untyped]  # it
 
 from sage_results.recording.accounting import (
     ENTRY_NAMES,
-    REQUIREMENTS_NAME,
     REST_OF_RUN_NAME,
     ROBOT_ERRORS_NAME,
     add_entry,
+    demote_logged_errors,
     describe_missing_rest,
     describe_robot_errors,
     list_robot_errors,
 )
-from sage_results.recording.metadata import SHARD_METADATA_KEY
-from sage_results.recording.requirements import describe_requirements_not_run, merge_requirements
-from sage_results.recording.run import Run
+from sage_results.recording.metadata import DRY_RUN_METADATA_KEY
 from sage_results.report.partial import get_partial_path
-from sage_results.report.summary import FinishedTest
 
 OUTPUT_FILE_NAME, PARALLEL_RESULTS_NAME = "output.xml", "pabot_results"
+JOINED_SUITE_NAME = "Sign-off"
+"""The suite above those of runs whose top-level suites differ."""
 PART_FILE_NAME = "tests.json"
 """The list of a process's tests. `sage-test run --processes` has the same directories as pabot."""
 
@@ -63,21 +62,7 @@ def read_robot_output(output_path: Path) -> Result:
             _add_broken_processes(results, output_path.parent)
     if errors := list_robot_errors(results):
         add_entry(results.suite, ROBOT_ERRORS_NAME, describe_robot_errors(errors))
-    if not results.generated_by_robot and SHARD_METADATA_KEY not in results.suite.metadata:
-        add_requirements_not_run(results, list_process_directories(output_path.parent))
     return results
-
-
-def add_requirements_not_run(results: Result, part_directories: Iterable[Path]) -> None:
-    """Add an entry to merged results if they leave a requirement of their parts open. No part can tell that alone."""
-    lists = []
-    for directory in part_directories:
-        with suppress(ValueError):  # a part whose suites do not import the library saves no run
-            lists.append(Run.read(directory).requirements)
-    if requirements := merge_requirements(lists):
-        tests = [FinishedTest.from_robot_test(test) for test in results.suite.all_tests]
-        if message := describe_requirements_not_run(requirements, tests):
-            add_entry(results.suite, REQUIREMENTS_NAME, message)
 
 
 def list_process_directories(directory: Path) -> list[Path]:
@@ -89,11 +74,15 @@ def list_process_directories(directory: Path) -> list[Path]:
 
 def _read_own_output(output_path: Path) -> Result:
     try:
-        return ExecutionResult(str(output_path))
+        results = ExecutionResult(str(output_path))
     except DataError as error:
         with suppress(DataError):
             return ExecutionResult(str(get_partial_path(output_path)))
         raise NoResultsError(f"{output_path} is not a result of a run: {str(error).splitlines()[0]}") from error
+    if DRY_RUN_METADATA_KEY in results.suite.metadata:
+        raise NoResultsError(f"{output_path} is from a dry run, which tests nothing; run the suites")
+    demote_logged_errors(results)
+    return results
 
 
 def merge_outputs(output_paths: Iterable[Path]) -> Result | None:
@@ -106,7 +95,7 @@ def merge_outputs(output_paths: Iterable[Path]) -> Result | None:
         return None
     results, *others = parts
     for other in others:
-        _add_tests(results.suite, other.suite)
+        add_tests(results.suite, other.suite)
         results.errors.add(other.errors)
     return results
 
@@ -127,10 +116,10 @@ def _add_broken_processes(results: Result, directory: Path) -> None:
         add_entry(results.suite, REST_OF_RUN_NAME, describe_missing_rest(reason))
     for process_directory in broken:
         with suppress(NoResultsError):
-            _add_tests(results.suite, _read_own_output(process_directory / OUTPUT_FILE_NAME).suite)
+            add_tests(results.suite, _read_own_output(process_directory / OUTPUT_FILE_NAME).suite)
 
 
-def _add_tests(suite: TestSuite, other: TestSuite) -> None:
+def add_tests(suite: TestSuite, other: TestSuite) -> None:
     """Add the tests of ``other`` to the same place below ``suite``."""
     entry_names = {test.name for test in suite.tests} & ENTRY_NAMES
     suite.tests.extend([test for test in other.tests if test.name not in entry_names])
@@ -140,6 +129,6 @@ def _add_tests(suite: TestSuite, other: TestSuite) -> None:
         suite.config(start_time=suite.start_time, end_time=end_time, elapsed_time=end_time - suite.start_time)
     for child in list(other.suites):
         if same := next((one for one in suite.suites if one.name == child.name), None):
-            _add_tests(same, child)
+            add_tests(same, child)
         else:
             suite.suites.append(child)

@@ -19,7 +19,7 @@ from sage_results.recording.findings import (
     group_advice,
 )
 from sage_results.recording.metadata import describe_not_checked, describe_not_run, format_row_count
-from sage_results.recording.requirements import answer_requirements, count_answers
+from sage_results.recording.requirements import count_answers
 from sage_results.recording.rows import TEARDOWN_FAILURE_HEADING, split_failures
 from sage_results.recording.run import RECORDINGS_FILE_NAME as RECORDINGS
 from sage_results.recording.run import RecordedTest, Run
@@ -156,8 +156,8 @@ def render_report(
     return render_template(
         "run",
         run=run,
-        verdict=(verdict := compute_overall_verdict(test.outcome for test in run.tests)),
-        meaning=explain_verdict(verdict, [test.message for test in run.tests if test.outcome is Outcome.FAILED]),
+        verdict=compute_overall_verdict(test.outcome for test in run.tests),
+        meaning=explain_verdict(run.tests),
         headline="no fault was injected" if failed_without_faults else format_headline(run, last_passing_run),
         application=application_name,
         findings=sorted(findings, key=lambda finding: OUTCOME_DISPLAY_ORDER.index(finding.outcome)),
@@ -178,8 +178,8 @@ def render_report(
             key=lambda timings_and_test: wording.describe_fault_verdict(timings_and_test[0])[1],
         ),
         works=[(workload, entry) for entry in entries for workload in entry.test.recording.work],
-        requirements=(answers := answer_requirements(run.requirements, run.tests)),
-        requirement_counts=count_answers(answers),
+        requirements=run.answers,
+        requirement_counts=count_answers(run.answers),
         last_failures=describe_last_failures(run, past_runs),
         green=last_passing_run,
         differences=green.describe_run_differences(run, last_passing_run) if last_passing_run else [],
@@ -257,11 +257,15 @@ def _group_failed_and_flaky_tests(entries: Sequence[ReportEntry]) -> list[list[R
 
     def get_group_key(entry: ReportEntry) -> str:
         reason = entry.attempts[-1].reason
-        return reason if reason.startswith(PARENT_SUITE_FAILURE_PREFIX) else str(entry.number)
+        return (
+            f"{entry.test.outcome} {entry.test.run} {reason}"
+            if reason.startswith(PARENT_SUITE_FAILURE_PREFIX)
+            else str(entry.number)
+        )
 
     failed_or_flaky_entries = [
         entry
-        for outcome in (*UNSUCCESSFUL_OUTCOMES, Outcome.FLAKY)
+        for outcome in (*UNSUCCESSFUL_OUTCOMES, Outcome.FLAKY, Outcome.KNOWN)
         for entry in entries
         if entry.test.outcome is outcome
     ]

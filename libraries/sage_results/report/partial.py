@@ -85,6 +85,7 @@ class PartialOutput:
 def _format_test(test: result.TestCase) -> str:
     tags = "".join(_format_element("tag", tag) for tag in test.tags)
     attributes = _format_attributes({"name": test.name, "line": test.lineno})
+    tags += _format_element("doc", test.doc)
     return f"<test{attributes}>\n{tags}{_format_metadata(test)}{_format_status(test)}</test>\n"
 
 

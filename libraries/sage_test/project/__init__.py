@@ -10,9 +10,11 @@ from sage_cli.data import get_bundled_path
 
 TEMPLATE_DIRECTORY = Path(__file__).with_name("templates")
 APPLICATION_SUITE_PATH = "robot/application.robot"
+WORKBOOK_PATH = "robot/incidents.xlsx"
 WORKFLOW_PATH = ".github/workflows/cluster.yml"
 _TEMPLATE_NAME_BY_PROJECT_PATH = {
     "robot/faults.robot": "faults.robot",
+    "requirements.csv": "requirements.csv",
     "Vagrantfile": "Vagrantfile",
     "robot.toml": "robot.toml",
     "robocop.toml": "robocop.toml",
@@ -50,13 +52,16 @@ def write_missing_project_files(directory: Path, suite: ApplicationSuite | None 
 
     Returns a dictionary that maps each file name to whether the file was written. Raises OSError if writing fails.
     """
+    from sage_test.project.workbook import render_workbook  # noqa: PLC0415 - openpyxl takes 0.1 s
+
     was_created_by_path = {}
-    for relative_path, text in render_project_files(suite).items():
+    contents = {path: text.encode() for path, text in render_project_files(suite).items()}
+    for relative_path, content in {**contents, WORKBOOK_PATH: render_workbook()}.items():
         path = directory / relative_path
         path.parent.mkdir(parents=True, exist_ok=True)
         try:
-            with path.open("x", encoding="utf-8") as file:
-                file.write(text)
+            with path.open("xb") as file:
+                file.write(content)
         except FileExistsError:
             was_created_by_path[relative_path] = False
         else:

@@ -22,33 +22,25 @@ from robot.rebot import rebot  # type: ignore[import-untyped]  # it has no type 
 from robot.result import Result  # type: ignore[import-untyped]  # it has no type hints
 from robot.result.merger import Merger  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_results.recording.accounting import (
-    ENTRY_NAMES,
-    REST_OF_RUN_NAME,
-    add_entry,
-    describe_missing_rest,
-)
+from sage_results.recording.account import NO_SCOPE, Scope
+from sage_results.recording.accounting import ENTRY_NAMES
 from sage_results.recording.invocation import MASK
-from sage_results.recording.row_result import RowResult, read_rows, write_rows
+from sage_results.recording.metadata import read_identity, read_repetition, write_attempts
+from sage_results.recording.row_result import RowResult, write_rows
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RUN_FILE_NAME, Run
-from sage_results.recording.verdict import (
-    FLAKY_TAG,
-    TEST_NOT_RUN_PATTERN,
-    Outcome,
-    compute_overall_verdict,
-    determine_test_outcome,
-)
+from sage_results.recording.verdict import FLAKY_TAG, AttemptResult, Outcome, combine_attempts
+from sage_results.report.finished_test import FinishedTest
 from sage_results.report.merged import write_report_with_reruns
 from sage_results.report.outputs import (
     OUTPUT_FILE_NAME,
     PARALLEL_RESULTS_NAME,
-    add_requirements_not_run,
     is_output_complete,
     list_process_directories,
     read_robot_output,
 )
 from sage_results.report.page import REPORT_FILE_NAME as PAGE
 from sage_results.report.partial import PARTIAL_SUFFIX
+from sage_results.report.runs import FinishedRun, add_objections, check_same_managers
 from sage_test.running.robot_options import make_table_options
 from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
 from sage_test.running.rows import make_row_and_repeat_options
@@ -79,6 +71,7 @@ class Attempt:
     message: str
     log: str
     rows: tuple[RowResult, ...] = ()
+    lab: str = ""
 
     def __str__(self) -> str:
         linking_verb = "" if self.outcome in {Outcome.PASSED, Outcome.FAILED} else "was "
@@ -143,11 +136,12 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
     """
     for _ in range(max_reruns):
         previous_suite_result = ExecutionResult(directory / OUTPUT_FILE_NAME).suite
-        failed_test_names = [
-            test.name for test in previous_suite_result.all_tests if test.failed and test.name not in ENTRY_NAMES
+        failed_tests = [
+            test for test in previous_suite_result.all_tests if test.failed and test.name not in ENTRY_NAMES
         ]
-        if not failed_test_names:
+        if not failed_tests:
             break
+        row_copies = [str(identity) for identity in map(read_identity, failed_tests) if identity.row]
         attempt_directory = directory / f"attempt-{max(_find_attempt_directories(directory), default=1) + 1}"
         # Robot selects failed tests by full name, so keep the root suite's name.
         rerun_options = ["--rerunfailed", str(directory / OUTPUT_FILE_NAME), "--name", previous_suite_result.name]
@@ -157,7 +151,7 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
                 str(attempt_directory),
                 *PROGRESS_CONSOLE_OPTIONS,
                 *options,
-                *make_row_and_repeat_options(failed_test_names),
+                *make_row_and_repeat_options(row_copies, max(map(read_repetition, failed_tests))),
                 *rerun_options,
                 *make_table_options(suites),
                 *suites,
@@ -167,10 +161,16 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
             raise click.UsageError("robot refused to rerun the tests; correct its error above")
         if not 0 <= exit_status < USAGE_ERROR_EXIT_CODE or not is_output_complete(attempt_directory / OUTPUT_FILE_NAME):
             break  # the status is negative if robot was killed
+        earlier, latest = (FinishedRun.read(path / OUTPUT_FILE_NAME) for path in (directory, attempt_directory))
+        try:
+            check_same_managers([earlier, latest])
+        except click.UsageError:
+            shutil.rmtree(attempt_directory)  # a later rerun would merge it
+            raise
         if not (directory / "attempt-1").exists():
             _archive_first_attempt(directory)
         output_paths = _find_attempt_outputs(directory)
-        merge_output_files(output_paths, directory)
+        merge_output_files(output_paths, directory, earlier.scope)
         write_report_with_reruns(directory / OUTPUT_FILE_NAME, output_paths)
 
 
@@ -187,24 +187,16 @@ def read_earlier_options(directory: Path) -> list[str]:
     return [word for option in options if not option[1].endswith(MASK) for word in option]
 
 
-def merge_output_files(
-    output_paths: Sequence[Path], directory: Path, missing: str = "", *, are_shards: bool = False
-) -> None:
-    """Merge several Robot output files into one output.xml, log and report. ``output_paths`` must be oldest first.
-
-    ``missing`` says which part of the run they lack.
-    """
+def merge_output_files(output_paths: Sequence[Path], directory: Path, scope: Scope = NO_SCOPE) -> None:
+    """Merge the outputs of a run's attempts, oldest first, into one output.xml, log and report."""
     merged_result, *later_results = map(read_robot_output, output_paths)
     for later_result in later_results:
         try:
             Merger(merged_result).merge(later_result)
         except DataError as error:
             raise click.UsageError(f"these are not parts of one run: {error}") from error
-    if missing:
-        add_entry(merged_result.suite, REST_OF_RUN_NAME, describe_missing_rest(missing))
-    if are_shards:
-        add_requirements_not_run(merged_result, [path.parent for path in output_paths])
     merged_result.visit(_AttemptSummarizer(_read_attempts(output_paths, directory)))
+    add_objections(merged_result, scope)
     save_output(merged_result, directory)
 
 
@@ -241,8 +233,8 @@ def _read_attempts(output_paths: Sequence[Path], directory: Path) -> dict[str, l
     for number, output_path in enumerate(output_paths, start=1):
         log_path = os.path.relpath(output_path.with_name(LOG_FILE_NAME), directory)
         for test in read_robot_output(output_path).suite.all_tests:
-            outcome = determine_test_outcome(test.status, test.message)
-            attempt = Attempt(number, outcome, test.message.strip(), log_path, read_rows(test))
+            finished = FinishedTest.from_robot_test(test)
+            attempt = Attempt(number, finished.outcome, finished.message.strip(), log_path, finished.rows, finished.lab)
             attempts_by_test.setdefault(test.full_name, []).append(attempt)
     return attempts_by_test
 
@@ -257,28 +249,19 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
         self._attempts_by_test = attempts_by_test
 
     def visit_test(self, test: TestCase) -> None:
-        if not (attempts := self._attempts_by_test.get(test.full_name)):
+        attempts = self._attempts_by_test.get(test.full_name, [])
+        if len(attempts) < 2:  # noqa: PLR2004
             return
-        if len(attempts) == 1:
-            test.message = attempts[0].message  # rebot prepends HTML if the test is missing from the first output
-            return
-        *earlier_attempts, last_attempt = attempts
-        attempts_summary = ", ".join(map(str, attempts))
-        if last_attempt.outcome is Outcome.PASSED:
-            if not all(
-                TEST_NOT_RUN_PATTERN.match(item.message) for item in earlier_attempts
-            ):  # a test that never ran has not failed
-                test.tags.add(FLAKY_TAG)
-            test.message = "\n\n".join([attempts_summary, *(item.detailed_description for item in earlier_attempts)])
-            return
-        test.status = test.FAIL  # a final skip does not prove that the failure is gone
-        outcome = compute_overall_verdict(attempt.outcome for attempt in attempts)
-        worst_attempt = next(attempt for attempt in reversed(attempts) if attempt.outcome is outcome)
-        other_attempt_descriptions = [
-            attempt.detailed_description for attempt in attempts if attempt is not worst_attempt
-        ]
+        write_attempts(test, [AttemptResult(attempt.outcome, attempt.message, attempt.lab) for attempt in attempts])
+        outcome = combine_attempts(attempts)
         test.tags.remove([f"verdict-{item.value}" for item in Outcome])
-        if outcome is not Outcome.FAILED:
-            test.tags.add(f"verdict-{outcome.value}")
-        test.message = "\n\n".join([worst_attempt.message, attempts_summary, *other_attempt_descriptions])
-        write_rows(test, worst_attempt.rows)
+        if outcome in {Outcome.PASSED, Outcome.FLAKY}:
+            test.status, shown = test.PASS, attempts[-1]
+            test.tags.add([FLAKY_TAG] if outcome is Outcome.FLAKY else [])
+        else:  # a final skip does not prove that the failure is gone
+            shown = next(attempt for attempt in reversed(attempts) if attempt.outcome is outcome)
+            test.status = test.SKIP if outcome in {Outcome.SKIPPED, Outcome.KNOWN} else test.FAIL
+            test.tags.add([f"verdict-{outcome.value}"] if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE} else [])
+        others = [attempt.detailed_description for attempt in attempts if attempt is not shown]
+        test.message = "\n\n".join(filter(None, [shown.message, ", ".join(map(str, attempts)), *others]))
+        write_rows(test, shown.rows)

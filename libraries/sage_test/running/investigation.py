@@ -18,8 +18,8 @@ from tempfile import TemporaryDirectory
 import click
 
 from sage_results.recording.verdict import Outcome
+from sage_results.report.finished_test import FinishedTest
 from sage_results.report.green import PassingRun
-from sage_results.report.summary import FinishedTest
 from sage_test.running.robot_process import INTERRUPTED_EXIT_CODE, USAGE_ERROR_EXIT_CODE, run_robot
 from sage_test.running.run import read_finished_tests
 from sage_test.running.side_by_side import RAY_RELEASE_ENV_VAR, make_repeated_test_options

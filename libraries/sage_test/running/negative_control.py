@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from sage_results.report.summary import FinishedTest
+from sage_results.report.finished_test import FinishedTest
 from sage_test.running.defects import Defect, environment_with_defect
 from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, run_robot
 from sage_test.running.run import read_finished_tests

@@ -28,7 +28,8 @@ from sage_results.recording.progress import CONTROLLER_LABEL
 from sage_results.recording.text import to_console_text
 from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome, determine_test_outcome
 from sage_results.report.colours import get_state_colour
-from sage_results.report.summary import FinishedTest, format_outcome_counts
+from sage_results.report.finished_test import FinishedTest
+from sage_results.report.summary import format_outcome_counts
 from sage_test.running.durations import (
     estimate_duration,
     estimate_time_factor,
@@ -178,7 +179,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         duration_seconds = time.monotonic() - self._test_start_time
         self._test_durations.append((duration_seconds, data.name))
         outcome = determine_test_outcome(result.status, result.message)
-        label = outcome.upper() if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE} else result.status
+        label = outcome.upper() if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE, Outcome.KNOWN} else result.status
         line = Text.assemble(
             (f"{label:4}", TEXT_STYLE_BY_TEST_STATUS.get(result.status, "")),
             f" {duration_seconds:6.1f} s  {data.name}",

@@ -25,8 +25,13 @@ def make_robot_options(**options: Sequence[str]) -> list[str]:
 
 
 def make_table_options(suites: Sequence[str | Path]) -> list[str]:
-    """Return the option with which robot reads the fault tables among these suites."""
-    tables = [str(suite) for suite in suites if Path(suite).suffix.lower() in TABLE_SUFFIXES]
+    """Return the option with which robot reads the fault tables among these suites and in their directories."""
+    paths = [Path(suite) for suite in suites]
+    if not any(file.suffix.lower() in TABLE_SUFFIXES for path in paths for file in (path, *path.rglob("*"))):
+        return []
+    from SageLibrary.tables.discovery import find_fault_tables  # noqa: PLC0415 - loads the vocabulary
+
+    tables = list(map(str, find_fault_tables(paths)))
     return ["--parser", ";".join(["SageLibrary.tables.FaultTableParser", *tables])] if tables else []
 
 

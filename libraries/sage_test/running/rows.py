@@ -6,14 +6,16 @@ tests by name, so the generated tests can be selected.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
+from copy import deepcopy
 
 from robot.api import SuiteVisitor
 from robot.running import Keyword, TestCase, TestSuite  # type: ignore[import-untyped]  # it has no type hints
+from robot.utils import escape
 
-REPETITION_NUMBER_PREFIX = " #"
-"""The separator between a test's name and its repetition number."""
+from sage_results.recording.identity import REPETITION_SEPARATOR, ROW_SEPARATOR
+from sage_results.recording.metadata import REPETITION_METADATA_KEY, ROW_METADATA_KEY
+from sage_results.recording.rows import is_row_selected
 
 
 class TemplateRowSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
@@ -33,16 +35,14 @@ class TemplateRowSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type
 
     def _generate_row_tests(self, templated_test: TestCase) -> Iterator[TestCase]:
         for row_selector in self._row_selectors:
-            test_name, _, row_prefix = row_selector.partition(": ")
-            row_prefix_words = _split_into_words([row_prefix])
-            matching_rows = [
-                step
-                for step in templated_test.body
-                if isinstance(step, Keyword)
-                and _split_into_words(step.args)[: len(row_prefix_words)] == row_prefix_words
-            ]
-            if templated_test.template and test_name.lower() == templated_test.name.lower() and matching_rows:
-                yield templated_test.deepcopy(name=row_selector, body=matching_rows)
+            prefix = f"{templated_test.name}{ROW_SEPARATOR}"
+            if templated_test.template and row_selector.lower().startswith(prefix.lower()):
+                words = row_selector[len(prefix) :]
+                rows = [
+                    row for row in templated_test.body if isinstance(row, Keyword) and is_row_selected(row.args, words)
+                ]
+                if rows:
+                    yield _copy_test(templated_test, prefix + words, ROW_METADATA_KEY, words).config(body=rows)
 
 
 class RepeatModifier(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
@@ -53,7 +53,11 @@ class RepeatModifier(SuiteVisitor):  # type: ignore[misc]  # it has no type hint
 
     def start_suite(self, suite: TestSuite) -> None:
         suite.tests = [
-            test if repetition == 1 else test.deepcopy(name=f"{test.name}{REPETITION_NUMBER_PREFIX}{repetition}")
+            test
+            if repetition == 1
+            else _copy_test(
+                test, f"{test.name}{REPETITION_SEPARATOR}{repetition}", REPETITION_METADATA_KEY, str(repetition)
+            )
             for test in suite.tests
             for repetition in range(1, self._repeat_count + 1)
         ]
@@ -65,24 +69,14 @@ def make_row_and_repeat_options(test_names: Sequence[str], repetitions: int = 1)
     One modifier turns the named table rows into separate tests. The other repeats tests.
     """
     modifiers = []
-    if row_selectors := dict.fromkeys(
-        name.partition(REPETITION_NUMBER_PREFIX)[0] for name in test_names if ": " in name
-    ):
+    if row_selectors := dict.fromkeys(name for name in test_names if ROW_SEPARATOR in name):
         modifiers.append(";".join([f"{__name__}.{TemplateRowSelector.__name__}", *row_selectors]))
-    repeat_count = max(
-        [
-            repetitions,
-            *(int(match[1]) for name in test_names if (match := re.search(rf"{REPETITION_NUMBER_PREFIX}(\d+)$", name))),
-        ]
-    )
-    if repeat_count > 1:
-        modifiers.append(f"{__name__}.{RepeatModifier.__name__}:{repeat_count}")
+    if repetitions > 1:
+        modifiers.append(f"{__name__}.{RepeatModifier.__name__}:{repetitions}")
     return [argument for modifier in modifiers for argument in ("--prerunmodifier", modifier)]
 
 
-def _split_into_words(cells: Sequence[object]) -> list[str]:
-    """Split the cells of a table row into lowercase words, for comparison with a ``--test`` value.
-
-    The word "on" is dropped, so that "raylet killed on worker-1" matches the cells "raylet killed" and "worker-1".
-    """
-    return [word for cell in cells for word in str(cell).lower().split() if word != "on"]
+def _copy_test(test: TestCase, name: str, key: str, value: str) -> TestCase:
+    """Return a copy whose metadata says what it is a copy of, since any name may be a test's own."""
+    copy = deepcopy(test, {id(test.parent): test.parent})  # without the suite and its other tests
+    return copy.config(name=name, metadata={**test.metadata, key: escape(value)})

@@ -19,7 +19,7 @@ from sage_results.recording.accounting import (
     add_entry,
     describe_missing_rest,
 )
-from sage_results.report.__main__ import main as verdict
+from sage_results.report.finished_test import FinishedTest
 from sage_results.report.merged import write_parallel_run_report
 from sage_results.report.outputs import (
     OUTPUT_FILE_NAME,
@@ -29,7 +29,8 @@ from sage_results.report.outputs import (
     merge_outputs,
     read_robot_output,
 )
-from sage_results.report.summary import FinishedTest
+from sage_results.report.runs import FinishedRun, add_objections
+from sage_results.report.sign_off import judge_runs, print_verdict
 from sage_test.running.attempts import OLD_RESULTS_DIRECTORY_NAME, has_begun, save_output, set_aside_old_results
 from sage_test.running.durations import find_recording_files, read_recorded_durations
 from sage_test.running.parallel import run_parts
@@ -69,9 +70,11 @@ def _complete_parallel_results(directory: Path, part_count: int) -> None:
     if results := merge_outputs(filter(is_output_complete, output_paths)):
         results.save(directory / OUTPUT_FILE_NAME)
     with suppress(NoResultsError):
-        results = read_robot_output(directory / OUTPUT_FILE_NAME)  # which adds the parts that broke off
+        run = FinishedRun.read(directory / OUTPUT_FILE_NAME)  # which adds the parts that broke off
+        results = run.results
         if len(process_directories) < part_count:
             add_entry(results.suite, REST_OF_RUN_NAME, describe_missing_rest("the tests that run alone did not begin"))
+        add_objections(results, run.scope)
         save_output(results, directory)
         write_parallel_run_report(directory / OUTPUT_FILE_NAME, process_directories)
 
@@ -99,7 +102,8 @@ def exit_unless_complete(robot_exit_status: int, directory: Path) -> None:
     if robot_exit_status == USAGE_ERROR_EXIT_CODE and not has_begun(directory):
         sys.exit(2)
     with suppress(NoResultsError):
-        click.Context(verdict).invoke(verdict, output=output_path)  # exits with the verdict's status
+        print_verdict(judged := judge_runs([output_path]))
+        sys.exit(judged.exit_status)
     click.echo(
         f"robot ended with status {robot_exit_status} and left no complete {OUTPUT_FILE_NAME}: there is no verdict",
         err=True,

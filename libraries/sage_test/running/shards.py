@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -10,10 +11,12 @@ import click
 from robot.api import SuiteVisitor
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_results.recording.metadata import SHARD_METADATA_KEY
+from sage_results.recording.account import NO_SCOPE, Scope
+from sage_results.recording.metadata import SELECTION_METADATA_KEY, SHARD_METADATA_KEY
 from sage_results.report.merged import write_parallel_run_report
-from sage_results.report.outputs import OUTPUT_FILE_NAME, read_robot_output
-from sage_test.running.attempts import merge_output_files, set_aside_old_results
+from sage_results.report.outputs import OUTPUT_FILE_NAME
+from sage_results.report.runs import FinishedRun, add_objections, join_runs
+from sage_test.running.attempts import save_output, set_aside_old_results
 from sage_test.running.durations import estimate_duration
 from sage_test.running.parts import divide_evenly
 from sage_test.running.run import find_output_file
@@ -43,6 +46,8 @@ class ShardSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
     def visit_suite(self, suite: TestSuite) -> None:
         suite.configure(**self._filters)
         tests = list(suite.all_tests)
+        names = "\n".join(f"{test.parent.name}.{test.name}" for test in tests)
+        suite.metadata[SELECTION_METADATA_KEY] = f"{len(tests)}, {hashlib.sha256(names.encode()).hexdigest()[:12]}"
         indexes = divide_evenly([estimate_duration({}, test).seconds for test in tests], self._shard_count)
         for test, index in zip(tests, indexes, strict=True):
             if index != self._shard_number - 1:
@@ -61,7 +66,7 @@ def make_shard_options(shard_spec: str | None, filters: Mapping[str, Sequence[st
     shard_arguments = map(str, parse_shard(shard_spec))
     filter_arguments = [f"{option}={value}" for option, values in filters.items() for value in values]
     modifier = ";".join([f"{__name__}.{ShardSelector.__name__}", *shard_arguments, *filter_arguments])
-    return ["--prerunmodifier", modifier, "--metadata", f"{SHARD_METADATA_KEY}:{shard_spec}"]
+    return ["--prerunmodifier", modifier, "--metadata", f"{SHARD_METADATA_KEY}:{shard_spec}", "--runemptysuite"]
 
 
 def parse_shard(text: str) -> tuple[int, int]:
@@ -72,23 +77,17 @@ def parse_shard(text: str) -> tuple[int, int]:
     return int(match[1]), int(match[2])
 
 
-def merge_shards(shard_directories: Sequence[Path], directory: Path) -> None:
-    """Merge the results of several shards into one output.xml, log, report and summary page in ``directory``.
+def merge_runs(run_directories: Sequence[Path], directory: Path, lists: Scope = NO_SCOPE) -> None:
+    """Merge shards, or runs on several labs, into one output.xml, log, report and page in ``directory``.
 
-    Raises click.UsageError if a shard has no results, or if ``directory`` is one of ``shard_directories``.
+    Raises click.UsageError if a run has no results or other managers, or if ``directory`` is one of the runs.
     """
-    output_paths = [find_output_file(path) for path in shard_directories]
-    if directory.resolve() in {path.resolve() for path in shard_directories}:  # its results would be deleted
+    output_paths = [find_output_file(path) for path in run_directories]
+    if directory.resolve() in {path.resolve() for path in run_directories}:  # its results would be deleted
         raise click.UsageError(f"{directory} is one of the shards; choose another --outputdir")
-    missing = _describe_missing_shards(output_paths)
     with set_aside_old_results(directory):
+        results, scope = join_runs([FinishedRun.read(path) for path in output_paths], lists, is_whole=True)
+        add_objections(results, scope)
         directory.mkdir(parents=True, exist_ok=True)
-        merge_output_files(output_paths, directory, missing, are_shards=True)
-    write_parallel_run_report(directory / OUTPUT_FILE_NAME, shard_directories)
-
-
-def _describe_missing_shards(output_paths: Sequence[Path]) -> str:
-    specs = {read_robot_output(path).suite.metadata.get(SHARD_METADATA_KEY) for path in output_paths} - {None}
-    counts = sorted({parse_shard(spec)[1] for spec in specs})
-    missing = [spec for count in counts for number in range(1, count + 1) if (spec := f"{number}/{count}") not in specs]
-    return f"the results of shard {', '.join(missing)} are missing; merge all shards" if missing else ""
+        save_output(results, directory)
+    write_parallel_run_report(directory / OUTPUT_FILE_NAME, run_directories, lists)

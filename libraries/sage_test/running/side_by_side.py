@@ -13,11 +13,12 @@ from pathlib import Path
 import click
 from packaging.version import Version
 
+from sage_results.recording.identity import REPETITION_SEPARATOR
 from sage_results.recording.verdict import Outcome
-from sage_results.report.summary import FinishedTest
+from sage_results.report.finished_test import FinishedTest
 from sage_test.running.robot_options import make_robot_options
 from sage_test.running.robot_process import INTERRUPTED_EXIT_CODE
-from sage_test.running.rows import REPETITION_NUMBER_PREFIX, make_row_and_repeat_options
+from sage_test.running.rows import make_row_and_repeat_options
 from sage_test.running.run import read_finished_tests, run_suites
 
 ROBOT_VARIABLE_FOR_RAY_ENV = "RAY_ENVIRONMENT"
@@ -59,7 +60,7 @@ def make_repeated_test_options(test_name: str, repetitions: int) -> list[str]:
     """Return the robot options that run one test or table row the given number of times."""
     return [
         *make_row_and_repeat_options([test_name], repetitions),
-        *make_robot_options(test=[test_name, f"{test_name}{REPETITION_NUMBER_PREFIX}*"]),
+        *make_robot_options(test=[test_name, f"{test_name}{REPETITION_SEPARATOR}*"]),
     ]
 
 

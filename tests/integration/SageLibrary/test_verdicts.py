@@ -81,6 +81,9 @@ def verdict_command(directory: Path, test: str) -> tuple[str, int]:
     with (directory / "rebot.txt").open("w") as console:
         rebot(str(directory / "output.xml"), test=test, output=str(alone), log=None, report=None, stdout=console)
     done = subprocess.run(
-        [sys.executable, "-m", "sage_results.report", str(alone)], capture_output=True, text=True, check=False
+        [sys.executable, "-m", "sage_test.running.cli", "verdict", str(alone)],
+        capture_output=True,
+        text=True,
+        check=False,
     )
     return done.stdout.split(": ")[1], done.returncode

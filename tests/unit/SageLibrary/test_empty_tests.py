@@ -3,8 +3,8 @@
 import pytest
 
 from sage_results.recording.verdict import Outcome
+from sage_results.report.finished_test import FinishedTest
 from sage_results.report.outputs import read_robot_output
-from sage_results.report.summary import FinishedTest
 from tests.support.robot_runs import run_module
 
 MANAGERS = """

@@ -22,9 +22,9 @@ from sage_results.recording.invocation import Invocation, mask_secret
 from sage_results.recording.run import RecordedTest
 from sage_results.recording.verdict import Outcome
 from sage_results.report import baseline, failures, green
-from sage_results.report.__main__ import main
 from sage_results.report.moments import LogMessage, read_evidence_log_messages
 from sage_results.report.page import render_report
+from sage_test.running.cli.sign_off import verdict as main
 from tests.support.pages import Page
 from tests.support.recorded_runs import NOWHERE, a_test, recording, run_of
 

@@ -14,8 +14,8 @@ from sage_results.recording.output import MAX_OUTPUT_LINES, ApplicationOutput
 from sage_results.recording.run import Run
 from sage_results.recording.verdict import Outcome
 from sage_results.report import failures
+from sage_results.report.finished_test import FinishedTest
 from sage_results.report.page import REPORT_FILE_NAME, render_report
-from sage_results.report.summary import FinishedTest
 from sage_results.report.tracebacks import find_exception_line_indexes
 from SageLibrary.listeners.recorder import RunRecorder
 from tests.support.pages import Page
@@ -126,7 +126,7 @@ def test_a_message_shows_the_end_of_its_traceback(after: str) -> None:
 
 
 def test_the_summary_names_the_exception() -> None:
-    test = FinishedTest("One", Outcome.FAILED, 1.0, flaky=False, message=f"job.py ended with status 1: {TRACEBACK}")
+    test = FinishedTest("One", Outcome.FAILED, 1.0, message=f"job.py ended with status 1: {TRACEBACK}")
     assert test.failure_summary == f"job.py ended with status 1: {EXCEPTION}"
 
 

@@ -13,9 +13,9 @@ from robot import result, running
 
 from sage_apps.session import ApplicationSession
 from sage_results.recording.run import Run
-from sage_results.recording.verdict import Outcome, explain_verdict
+from sage_results.recording.verdict import AttemptResult, Outcome, explain_verdict
+from sage_results.report.finished_test import FinishedTest
 from sage_results.report.outputs import read_robot_output
-from sage_results.report.summary import FinishedTest
 from SageLibrary.listeners import verdict
 from tests.support.robot_runs import ROOT, environ, run_module
 
@@ -67,7 +67,7 @@ def test_a_test_that_needed_a_retry_is_flaky(tmp_path, tool):
         run_module("robot", "--rerunfailed", "output.xml", "--output", "rerun.xml", "case.robot", cwd=tmp_path)
         run_module("robot.rebot", "--output", "output.xml", "--merge", "output.xml", "rerun.xml", cwd=tmp_path)
     assert read_outcomes(tmp_path) == (OUTCOMES, OUTCOMES)
-    said = run_module("sage_results.report", "output.xml", cwd=tmp_path).stdout
+    said = run_module("sage_test.running.cli", "verdict", "output.xml", cwd=tmp_path).stdout
     assert "infra: Case.Broken Lab: InfraError: <the lab> is gone" in said
 
 
@@ -163,9 +163,9 @@ def test_an_error_in_our_listener_skips_no_healing_and_passes_no_test(monkeypatc
 
 
 def test_a_suites_own_mistake_is_not_blamed_on_the_cluster():
-    assert "step of the suite" in explain_verdict(Outcome.FAILED, ["ValueError: only a worker can be 'lost for good'"])
-    assert "step of the suite" in explain_verdict(Outcome.FAILED, ["Evaluating expression '1 =' failed: SyntaxError"])
-    assert "step of the suite" not in explain_verdict(Outcome.FAILED, ["ValueError: x", "worker-1 was stopped"])
+    assert "step of the suite" in explain_failures(["ValueError: only a worker can be 'lost for good'"])
+    assert "step of the suite" in explain_failures(["Evaluating expression '1 =' failed: SyntaxError"])
+    assert "step of the suite" not in explain_failures(["ValueError: x", "worker-1 was stopped"])
 
 
 @pytest.mark.slow
@@ -177,3 +177,7 @@ def test_no_value_that_was_kept_off_the_command_line_is_stored(tmp_path):
     stored = "".join((tmp_path / name).read_text() for name in ("run.html", "run.json", "recordings.json"))
     assert not re.search(r"zq[123]", stored)
     assert all(word in stored for word in ("DB:...", "WORKER_COUNT:3", "--variable AREA:north"))
+
+
+def explain_failures(messages):
+    return explain_verdict([AttemptResult(Outcome.FAILED, message) for message in messages])

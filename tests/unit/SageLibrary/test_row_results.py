@@ -19,12 +19,12 @@ from sage_results.recording.recording import Observation, Recording
 from sage_results.recording.row_result import Figure, Injection, RowResult, read_rows, write_rows
 from sage_results.recording.run import Run
 from sage_results.recording.verdict import ApplicationError, InfraError, Outcome
-from sage_results.report.__main__ import main as verdict
 from sage_results.report.console import format_findings
 from sage_results.report.lanes import compute_period_layout, compute_timeline_layout
 from sage_results.report.page import render_report
 from sage_results.report.summary import format_results_as_json
 from sage_test.running.attempts import merge_output_files
+from sage_test.running.cli.sign_off import verdict
 from sage_test.running.run import read_finished_tests
 from tests.support import served_rows
 from tests.support.browser import chromium, inaccessible, opened, parse_errors, too_wide

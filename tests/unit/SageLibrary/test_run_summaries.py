@@ -5,7 +5,7 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from sage_results.report.__main__ import main as verdict
+from sage_test.running.cli.sign_off import verdict
 from sage_test.running.run import exit_unless_complete
 from tests.support.pages import Page
 from tests.support.robot_runs import run_robot_forked

@@ -18,6 +18,7 @@ from sage_harness.observers.host_stall import StallMonitor
 from sage_lab.machine import cgroups
 from sage_results.recording.verdict import (
     ApplicationError,
+    AttemptResult,
     DeadlineError,
     InfraError,
     Outcome,
@@ -96,8 +97,11 @@ def test_starvation_is_the_time_in_which_the_whole_group_waited(tmp_path, monkey
 
 def test_an_application_that_does_not_start_is_not_blamed_on_the_managers():
     own = "Parent suite setup failed:\nApplicationError: the application shop:app did not start"
-    assert explain_verdict(Outcome.FAILED, [own, own]).startswith("the application failed without any fault")
-    assert "its managers or the application" in explain_verdict(Outcome.FAILED, [own, "'start cluster' failed"])
+    own = AttemptResult(Outcome.FAILED, own)
+    assert explain_verdict([own, own]).startswith("the application failed without any fault")
+    assert "its managers or the application" in explain_verdict(
+        [own, AttemptResult(Outcome.FAILED, "'start cluster' failed")]
+    )
 
 
 @pytest.mark.parametrize("promise", ["lose nothing", "fail as documented"])

@@ -9,12 +9,13 @@ from click.testing import CliRunner
 
 from sage_results.recording.verdict import Outcome
 from sage_results.report.comparison import compute_wilson_interval, format_comparison_table
-from sage_results.report.summary import FinishedTest, format_results_as_markdown
+from sage_results.report.finished_test import FinishedTest
+from sage_results.report.summary import format_results_as_markdown
 from sage_test.running.cli import main
 
 
 def ended(name: str, outcome: Outcome, message: str = "") -> FinishedTest:
-    return FinishedTest(name, outcome, 12.3, flaky=False, message=message)
+    return FinishedTest(name, outcome, 12.3, message=message)
 
 
 def test_what_a_colon_leads_to_belongs_to_the_reason() -> None:

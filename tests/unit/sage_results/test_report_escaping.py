@@ -10,10 +10,11 @@ from markdown_it import MarkdownIt
 from robot import result
 
 from sage_results.recording.verdict import Outcome
-from sage_results.report.__main__ import main
 from sage_results.report.comparison import format_comparison_table
+from sage_results.report.finished_test import FinishedTest
 from sage_results.report.markdown import escape_markdown
-from sage_results.report.summary import FinishedTest, format_github_annotations, format_results_as_markdown
+from sage_results.report.summary import format_github_annotations, format_results_as_markdown
+from sage_test.running.cli.sign_off import verdict as main
 from tests.support.pages import Page
 
 MARKUP = (
@@ -35,7 +36,7 @@ def rendered(markdown: str) -> Page:
 
 
 def failed(name: str = "Shop", message: str = "no", place: str = "") -> FinishedTest:
-    return FinishedTest(name, Outcome.FAILED, 1.0, flaky=False, message=message, place=place)
+    return FinishedTest(name, Outcome.FAILED, 1.0, message=message, place=place)
 
 
 @pytest.mark.parametrize("text", MARKUP)

@@ -29,3 +29,11 @@ def test_tags(pattern):
 
 def test_a_name_with_brackets_matches_itself():
     assert Selector([(1, "Row [1]", [])]).find_named("row [1]") == [1]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "names"),
+    [("NOTIFY-1", []), ("NOT-1", []), ("ORDER", ["Row 1"]), ("ORDER OR slow", ["Head Stops", "Row 1"])],
+)
+def test_capitals_in_a_tag_are_no_operator(pattern, names):
+    assert SELECTOR.find_tagged(pattern) == names

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from sage_results.recording.verdict import Outcome
-from sage_results.report.summary import FinishedTest
+from sage_results.report.finished_test import FinishedTest
 from sage_test.running.investigation import (
     UNCHANGED_VARIANT_NAME,
     FailureRate,
@@ -71,6 +71,6 @@ def test_a_suite_that_was_changed_is_found(
 def test_an_interrupt_ends_the_investigation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sage_test.running.investigation.run_robot", lambda *_: 253)
     (tmp_path / "one.robot").touch()
-    test = FinishedTest("One.One", Outcome.FAILED, 1.0, flaky=False, message="", place="one.robot:2")
+    test = FinishedTest("One.One", Outcome.FAILED, 1.0, message="", place="one.robot:2")
     with pytest.raises(KeyboardInterrupt):
         investigate_failure(test, {}, 1, tmp_path, tmp_path)

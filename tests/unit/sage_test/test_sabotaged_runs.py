@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from robot.api import ExecutionResult
 
 from sage_results.recording.run import Run
-from sage_results.report.__main__ import main as verdict
+from sage_test.running.cli.sign_off import verdict
 from tests.support.pages import Page
 from tests.support.robot_runs import environ, run_module, run_robot_forked
 

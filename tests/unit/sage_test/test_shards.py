@@ -17,8 +17,9 @@ from robot.api import ExecutionResult
 from sage_results.recording.recording import Recording
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RecordedTest, Run
 from sage_results.recording.verdict import Outcome
+from sage_results.report.finished_test import FinishedTest
 from sage_results.report.merged import write_parallel_run_report
-from sage_results.report.summary import FinishedTest, format_github_annotations
+from sage_results.report.summary import format_github_annotations
 from sage_test.running import shards
 from sage_test.running.cli import main
 from sage_test.running.durations import DurationEstimate
@@ -133,9 +134,7 @@ def test_what_is_no_part_is_refused(fails_once: Path, part: str) -> None:
 
 def test_a_row_is_annotated_at_its_own_line() -> None:
     message = "robot/failure.robot:37 raylet killed, worker-2: noticed after 100 %,\nasked for 1 s"
-    test = FinishedTest(
-        "Failure.Processes, all: of them", Outcome.FAILED, 1.0, False, message, "robot/failure.robot:30"
-    )
+    test = FinishedTest("Failure.Processes, all: of them", Outcome.FAILED, 1.0, message, "robot/failure.robot:30")
     assert list(format_github_annotations([test])) == [
         "::error file=robot/failure.robot,line=37,title=Failure.Processes%2C all%3A of them::"
         "noticed after 100 %25,%0Aasked for 1 s"

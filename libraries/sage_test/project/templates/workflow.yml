@@ -19,10 +19,10 @@ jobs:
     if: github.event_name != 'pull_request' || github.event.pull_request.head.repo.full_name == github.repository
     runs-on: ubuntu-24.04
     timeout-minutes: 45
-    # One lab at a time. On GitHub's runners, each run has its own machine, so you can remove this.
+    # A newer commit replaces the run of its pull request. A host of your own needs one runner, for one lab at a time.
     concurrency:
-      group: cluster-lab
-      cancel-in-progress: false
+      group: cluster-lab-${{ github.ref }}
+      cancel-in-progress: true
     steps:
       - name: Take back the files of a run that was killed
         run: sudo chown -R "$USER" .

@@ -7,11 +7,11 @@ import click
 import sage_cli.linux_only  # noqa: F401 - exits unless the platform is Linux
 from sage_cli import CommandLine
 from sage_cli.option_sections import SectionedCommand
-from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.compare import bisect, compare, defects, investigate_failure, negative_control, vary
 from sage_test.running.cli.init import init
 from sage_test.running.cli.plan import check, plan
 from sage_test.running.cli.run import explore, merge, rerun, run
+from sage_test.running.cli.sign_off import verdict
 from sage_test.running.cli.try_application import try_job
 
 HELP_SECTIONS = {
@@ -49,8 +49,8 @@ def main() -> None:
     """
 
 
-main.add_command(verdict, "verdict")
 for command in (
+    verdict,
     init,
     run,
     rerun,

@@ -31,9 +31,9 @@ MAX_LISTED_APPLICATIONS = 5
 def init(directory: Path, application: str = "") -> None:
     """Create a test project, with a suite for your application.
 
-    Writes two example suites, a topology, a Vagrantfile, a CI workflow and editor settings to DIRECTORY (default: the
-    current one). If it has a Ray application, the suite of `sage-test try` is added, and the workflow runs that.
-    Existing files are kept, but a .gitignore gets a line for the results.
+    Writes two example suites, a workbook, a list of requirements, a topology, a Vagrantfile, a CI workflow and editor
+    settings to DIRECTORY (default: the current one). If it has a Ray application, the suite of `sage-test try` is
+    added, and the workflow runs that. Existing files are kept, but a .gitignore gets a line for the results.
 
     \b
     Examples:

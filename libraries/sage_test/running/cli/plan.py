@@ -10,6 +10,7 @@ import click
 
 from sage_cli import json_option, wants_json
 from sage_test.running.cli.options import add_file_options, add_selection_options, variable_option
+from sage_test.running.cli.sign_off import add_list_options, make_sign_off_options, managers_option
 
 if TYPE_CHECKING:
     from sage_test.running.durations import DurationsByTest
@@ -22,9 +23,17 @@ WORKLOAD_HISTORY_FILE_SUFFIX = ".jsonl"
 
 @click.command("check")
 @add_selection_options
+@add_list_options
+@managers_option
 @variable_option
 @add_file_options
-def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
+def check(
+    suites: tuple[str, ...],
+    requirement_list: str | None,
+    known_failures: str | None,
+    managers: str | None,
+    **robot_options: tuple[str, ...],
+) -> None:
     """Check suites for mistakes without running them.
 
     Finds misspelt names, lost separators, invalid values and missing files, and warns where a step may be meant. Needs
@@ -44,7 +53,9 @@ def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
         if len(history_files) < len(suites):
             raise click.UsageError("suites and histories cannot be checked in one command")
         sys.exit(_check_workload_histories(history_files))
-    tests, printer = _plan_tests_and_print_errors(suites, {}, **robot_options)
+    tests, printer = _plan_tests_and_print_errors(
+        suites, {}, make_sign_off_options(requirement_list, known_failures, managers), **robot_options
+    )
     invalid_tests = [test for test in tests if test.problem]
     for problem in dict.fromkeys(line for test in invalid_tests for line in test.problem.splitlines()):
         click.echo(problem)
@@ -84,7 +95,7 @@ def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...
     from sage_test.running.plan import format_plan_as_json, format_plan_as_text
 
     tests, printer = _plan_tests_and_print_errors(
-        suites, read_recorded_durations(find_recording_files(results)), **robot_options
+        suites, read_recorded_durations(find_recording_files(results)), [], **robot_options
     )
     click.echo(format_plan_as_json(tests) if wants_json() else format_plan_as_text(tests))
     sys.exit(1 if printer.has_errors or any(test.problem for test in tests) else 0)
@@ -93,6 +104,7 @@ def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...
 def _plan_tests_and_print_errors(
     suites: tuple[str, ...],
     durations: DurationsByTest,
+    options: list[str],
     argument_files: tuple[str, ...],
     variable_files: tuple[str, ...],
     **robot_options: tuple[str, ...],
@@ -102,6 +114,7 @@ def _plan_tests_and_print_errors(
 
     from sage_test.running.plan import list_character_problems, plan_tests
     from sage_test.running.robot_options import make_robot_options
+    from sage_test.running.selection import check_test_names
     from SageLibrary.checker.dry_run_messages import MessagePrinter
 
     if character_errors := list_character_problems(suites):
@@ -110,7 +123,8 @@ def _plan_tests_and_print_errors(
         )
     printer = MessagePrinter()
     try:
-        files = make_robot_options(argumentfile=argument_files, variablefile=variable_files)
+        files = make_robot_options(argumentfile=argument_files, variablefile=variable_files) + options
+        check_test_names(robot_options["tests"], files, suites)
         tests = plan_tests(suites, durations, files=files, printer=printer, **robot_options)
     except DataError as error:
         raise click.UsageError(str(error)) from error

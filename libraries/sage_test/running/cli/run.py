@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +13,6 @@ from click.core import ParameterSource
 
 from sage_cli.data import get_bundled_path
 from sage_cli.sudo import prepare_output_directory
-from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.options import (
     add_file_options,
     add_selection_options,
@@ -21,6 +21,13 @@ from sage_test.running.cli.options import (
     outputdir_option,
     run_directory_argument,
     variable_option,
+)
+from sage_test.running.cli.sign_off import (
+    add_list_options,
+    make_sign_off_options,
+    managers_option,
+    put_first_on_python_path,
+    read_lists,
 )
 from sage_test.running.cli.try_application import try_job
 
@@ -37,6 +44,8 @@ BUILT_IN_SUITES_DIRECTORY = get_bundled_path("resources")
 @click.option("--repeat", type=click.IntRange(min=1), default=1, metavar="TIMES", help="Runs per test.")
 @click.option("--exitonfailure", "-X", is_flag=True, help="Stop after the first failed test.")
 @click.option("--pause-on-fail", is_flag=True, help="Pause at a failed step and print how to inspect the lab.")
+@add_list_options
+@managers_option
 @variable_option
 @add_file_options
 def run(
@@ -54,6 +63,7 @@ def run(
     repeat: int,
     exitonfailure: bool,
     pause_on_fail: bool,
+    **sign_off: str | None,
 ) -> None:
     """Run suites and print the verdict.
 
@@ -76,25 +86,32 @@ def run(
       KEEP_LAB=on-fail sage-test run -X --test "Dashboard Answers" robot/lifecycle.robot
     """
     from sage_harness.labs.keep_lab import PAUSE_ON_FAIL_ENV_VAR
+    from sage_results.recording.identity import REPETITION_SEPARATOR
     from sage_test.running.attempts import rerun_failed_tests
     from sage_test.running.robot_options import make_robot_options
     from sage_test.running.robot_process import USAGE_ERROR_EXIT_CODE
-    from sage_test.running.rows import REPETITION_NUMBER_PREFIX, make_row_and_repeat_options
+    from sage_test.running.rows import make_row_and_repeat_options
     from sage_test.running.run import run_suites
+    from sage_test.running.selection import check_test_names, is_spare_shard
     from sage_test.running.shards import make_shard_options
 
-    repetition_name_patterns = [f"{name}{REPETITION_NUMBER_PREFIX}*" for name in tests] if repeat > 1 else []
+    repetition_name_patterns = [f"{name}{REPETITION_SEPARATOR}*" for name in tests] if repeat > 1 else []
     test_filters = {"include": include, "exclude": exclude, "test": (*tests, *repetition_name_patterns)}
     options = make_robot_options(argumentfile=argument_files, variablefile=variable_files, variable=variables)
+    options += make_sign_off_options(**sign_off)
     options += ["--exitonfailure"] if exitonfailure else []
     if pause_on_fail:
         if processes > 1 or not sys.stdin.isatty():
             raise click.UsageError("--pause-on-fail needs a terminal and a single process")
         os.environ[PAUSE_ON_FAIL_ENV_VAR] = "1"
     prerun_modifier_options = [*make_row_and_repeat_options(tests, repeat), *make_shard_options(shard, test_filters)]
+    check_test_names(tests, options, suites)
     exit_status = run_suites(
         outputdir, [*options, *prerun_modifier_options, *make_robot_options(**test_filters)], suites, processes
     )
+    if shard and is_spare_shard(outputdir):
+        click.echo(f"the other shards have all tests; merge {outputdir} with them")
+        return
     if rerun and exit_status < USAGE_ERROR_EXIT_CODE:
         # Omit the tag filters: the failed tests are selected by name, and a filter could only exclude some of them.
         rerun_failed_tests(outputdir, options, suites, rerun)
@@ -122,6 +139,9 @@ def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
     root_suite = read_robot_output(output_path).suite
     suites = [str(suite.source) for suite in ([root_suite] if root_suite.source else root_suite.suites)]
     options = [*read_earlier_options(directory), *make_robot_options(variable=variables)]
+    for option, value in reversed(list(pairwise(options))):
+        if option == "--pythonpath":
+            put_first_on_python_path(value)
     rerun_failed_tests(directory, options, suites, times)
     _print_verdict(directory)
 
@@ -129,10 +149,11 @@ def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
 @click.command("merge")
 @click.argument("runs", nargs=-1, required=True, type=click.Path(path_type=Path, exists=True, file_okay=False))
 @outputdir_option("results")
-def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
-    """Merge the shards of a run and print the verdict.
+@add_list_options
+def merge(runs: tuple[Path, ...], outputdir: Path, **lists: str | None) -> None:
+    """Merge shards, or runs on several labs, into one report, and print the verdict.
 
-    RUNS are the output directories of the shards. Keep them: the report links to them.
+    RUNS are their output directories. Keep them: the report links to them. The verdict is that of `sage-test verdict`.
 
     \b
     Examples:
@@ -140,9 +161,9 @@ def merge(runs: tuple[Path, ...], outputdir: Path) -> None:
       sage-test run --shard 2/2 --outputdir results/2 robot      on another one
       sage-test merge results/1 results/2
     """
-    from sage_test.running.shards import merge_shards
+    from sage_test.running.shards import merge_runs
 
-    merge_shards(runs, outputdir)
+    merge_runs(runs, outputdir, read_lists(**lists))
     _print_verdict(outputdir)
 
 
@@ -225,6 +246,7 @@ def _run_built_in_suite(name: str, directory: Path, *variables: str) -> None:
 def _print_verdict(directory: Path) -> None:
     from sage_results.report.outputs import OUTPUT_FILE_NAME
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
+    from sage_results.report.sign_off import judge_runs, print_verdict
     from sage_test.running.attempts import ROBOT_REPORT_FILE_NAME
 
     report_path = next(
@@ -232,4 +254,5 @@ def _print_verdict(directory: Path) -> None:
         directory,
     )
     click.echo(f"\nopen: {report_path.resolve()}")
-    click.get_current_context().invoke(verdict, output=directory / OUTPUT_FILE_NAME)
+    print_verdict(judged := judge_runs([directory / OUTPUT_FILE_NAME]))
+    sys.exit(judged.exit_status)

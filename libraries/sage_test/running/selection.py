@@ -1,0 +1,34 @@
+"""Checks that a run's selection has found the tests that it names."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import click
+from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
+from robot.model.namepatterns import NamePatterns  # type: ignore[import-untyped]  # it has no type hints
+from robot.output import LOGGER  # type: ignore[import-untyped]  # it has no type hints
+
+from sage_results.recording.metadata import SELECTION_METADATA_KEY
+from sage_results.report.outputs import OUTPUT_FILE_NAME, read_robot_output
+from sage_test.running.robot_options import build_suite, make_table_options
+from sage_test.running.rows import make_row_and_repeat_options
+
+
+def check_test_names(names: Sequence[str], options: Sequence[str], suites: Sequence[str]) -> None:
+    """Raise click.UsageError if one of several names matches no test. Robot objects only if none matches."""
+    if len(names) < 2:  # noqa: PLR2004
+        return
+    with suppress(DataError), LOGGER.cache_only:  # the run itself reports these
+        suite, _ = build_suite([*options, *make_row_and_repeat_options(names), *make_table_options(suites), *suites])
+        for name in names:
+            if not any(NamePatterns([name]).match(test.name, test.full_name) for test in suite.all_tests):
+                raise click.UsageError(f"--test '{name}' matches no test; 'sage-test plan' lists them")
+
+
+def is_spare_shard(directory: Path) -> bool:
+    """Return whether a finished shard has got no test, because there are more shards than they need."""
+    suite = read_robot_output(directory / OUTPUT_FILE_NAME).suite
+    return not suite.has_tests and not suite.metadata.get(SELECTION_METADATA_KEY, "0,").startswith("0,")
