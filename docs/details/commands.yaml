@@ -534,7 +534,8 @@ sage-test explore: |
   `--minutes`. The summary lists the untested pairs of fault and target, and `results/explore/search.json` lists every run.
 
 sage-test verdict: |
-  The summaries name the lab, and list the steps that were not checked. The JSON summary has these keys:
+  The summaries name the lab, and list the steps that were not checked. In JUnit, failed and flaky tests are failures, infra and
+  inconclusive ones errors, and known failures are skipped; `type` has our outcome, and properties have the tags. The JSON summary has these keys:
 
   | key | value |
   |---|---|
@@ -543,17 +544,21 @@ sage-test verdict: |
   | `status` | its exit status |
   | `lab` | the name, provider, acceleration, versions and nodes of each lab; `null` if none was recorded |
   | `counts` | the number of tests per outcome, omitting zeros |
-  | `managers` | the name, version, path and commit of the managers; `null` without the run's `run.json` beside OUTPUT |
+  | `managers` | the name, version, path and commit of the managers |
+  | `metadata` | the run's metadata, as from robot's `--metadata Build:RC-1` |
   | `last_failures` | a line for each test that failed in the last run, which begins with `gone:` if it has passed unedited |
   | `requirements` | for a [sign-off](running-tests.md#sign-off-a-release): each one's name, text, state, and tests with their results |
   | `tests` | one object per test, in run order, with the keys below |
   | `name` | the test's full name |
-  | `outcome` | a verdict, or `skipped` |
+  | `outcome` | a verdict, `known` or `skipped` |
   | `seconds` | its duration |
   | `flaky` | whether it passed only on a rerun |
   | `message` | why it did not pass |
   | `place` | its file and line |
   | `tags` | its tags |
+  | `run` | its run's directory, if several runs have the same tests; the test also has its own `lab` |
+  | `tickets` | those of its known failures |
+  | `documentation` | its documentation, or its row's notes and own columns |
   | `not_checked` | the checks that its steps could not make |
   | `rows_not_run` | the rows of its table that were not run, each with the reason |
   | `rows` | the results of its job's or service's rows |

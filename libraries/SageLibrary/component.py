@@ -14,12 +14,11 @@ from sage_cluster.operations.journal import JournalEvent
 from sage_harness.context import Context
 from sage_harness.gaps import DEDICATED_MACHINE_TAG, GapError, advise_provider, has_any_tag
 from sage_harness.redaction import redact
+from sage_harness.steps.journal_events import list_events
 from sage_harness.steps.operations import store_result
 from sage_lab import Capability, Completed
 from sage_results.report.log import render_links
 
-MAX_EVENTS_TO_SEARCH = 2000
-"""The number of recent journal events to search."""
 MAX_LOGGED_OUTPUT_LENGTH = 2000
 """Command output longer than this is written to a separate file instead of Robot's log."""
 SHELL_TIMEOUT_SECONDS = 60.0
@@ -75,8 +74,7 @@ class Component:
 
         Events before the monotonic time ``since`` are omitted.
         """
-        recent_events = self.context.operations.journal.last(MAX_EVENTS_TO_SEARCH)
-        return [event for event in recent_events if event["event"] in kinds and event["monotonic"] >= since]
+        return list_events(self.context, *kinds, since=since)
 
     def raylets(self) -> dict[str, tuple[str, ...]]:
         """Map each node's name to the Ray node IDs of its raylets.

@@ -11,7 +11,8 @@ from sage_harness.vocabulary.checks import find_keyword_call
 
 _QUOTED_TEXT_OR_VARIABLE = re.compile(r""""[^"]*"|(?<!\w)'[^']*'|[$@&%]\{[^}]*\}""")
 _REQUEST_ARGUMENTS = ("ask", "read_back")
-_ANSWER_CHECKS = ("expect", "expect_upgraded", "read_back")
+_ANSWER_CHECKS = ("expect", "expect_upgraded", "read_back", "results", "check", "check_during")
+"""A lost one of these would let a wrong answer pass."""
 
 
 @dataclass(frozen=True)
@@ -39,6 +40,6 @@ def find_joined_argument(step: running.Keyword, keyword: running.LibraryKeyword)
         for name in re.findall(r"\s(\w+)=(?!=)", cell):
             if name in missing_names and (call := find_keyword_call(keyword, (), {cell_name: "", name: ""})):
                 english_cell_name, english_name = call.kwargs
-                may_be_query = "?" in cell and english_name not in _ANSWER_CHECKS
-                joined.append(JoinedArgument(name, english_cell_name in _REQUEST_ARGUMENTS and not may_be_query))
+                is_request = english_cell_name in _REQUEST_ARGUMENTS and "?" not in cell
+                joined.append(JoinedArgument(name, is_request or english_name in _ANSWER_CHECKS))
     return max(joined, key=lambda argument: argument.is_certain, default=None)

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import time
-from contextlib import AbstractContextManager
-from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from robot.api import logger
@@ -12,20 +10,17 @@ from robot.api.deco import keyword
 from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import NodeState
-from sage_cluster.supervision.incidents import UNHEALTHY_STATES
 from sage_harness.context import Context
-from sage_harness.gaps import SUPERVISOR_GAP, GapError
 from sage_harness.not_checked import record_not_checked
-from sage_harness.steps.causes import assert_causes_fit_faults
 from sage_harness.steps.fault_expiry import FaultExpiryCheck
+from sage_harness.steps.fault_row import FaultRowRunner
 from sage_harness.steps.faults import (
     inject_and_heal,
-    inject_in_turn,
+    inject_faults,
     inject_on_nodes,
     keep_injected,
     restore_after_healing,
     restore_lost_nodes,
-    sleep_for_fault_duration,
 )
 from sage_harness.steps.health import (
     HEALTHY_CLUSTER_TIMEOUT,
@@ -35,17 +30,16 @@ from sage_harness.steps.health import (
     await_node_state,
     get_detection_seconds,
 )
-from sage_harness.steps.moments import TriggerWaiter
 from sage_harness.steps.operations import ensure_cluster_running
 from sage_harness.steps.processes import assert_processes_ended
 from sage_harness.steps.task_check import assert_nodes_run_a_task
-from sage_harness.vocabulary.checks import check_fault_arguments, check_real_fault_arguments, with_argument_check
+from sage_harness.vocabulary.checks import check_real_fault_arguments, check_timed_fault_arguments, with_argument_check
 from sage_harness.vocabulary.faults import Faults
 from sage_harness.vocabulary.moment import NO_DELAY, Moment
 from sage_harness.vocabulary.node_name import NodeName, require_at_least_one_node
 from sage_harness.vocabulary.row import ScenarioRow
 from sage_harness.vocabulary.target import Target
-from sage_harness.waiting import format_for_message, scale_seconds, wait_until
+from sage_harness.waiting import format_for_message, scale_seconds
 from sage_lab import Capability
 from sage_lab.faults import FaultKind, cluster_processes, heal_all
 from sage_lab.faults.agent import call_on_node
@@ -75,15 +69,6 @@ processes first, so that none can start a new one. Processes that have already e
 """
 
 
-@dataclass(frozen=True)
-class _Repair:
-    node: str
-    action: str
-
-    def __str__(self) -> str:
-        return f"{self.node}: {self.action}"
-
-
 class FaultKeywords(Component):
     """Fault injection.
 
@@ -99,6 +84,7 @@ class FaultKeywords(Component):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self._last_test_with_task_check: list[str] = []
+        self._rows = FaultRowRunner(context)
         self._expiry_check = FaultExpiryCheck(context)
 
     @keyword(tags=make_fault_tags())
@@ -133,7 +119,7 @@ class FaultKeywords(Component):
         """
         raylets_before = self.raylets()
         row = ScenarioRow(Faults(kind), target, lasting, during, when, options)
-        repair_decisions = self._inject_fault_and_await_recovery(row, noticed, repaired)
+        repair_decisions = self._rows.inject_and_await_recovery(row, noticed, repaired)
         raylets_after = self.raylets()
         running_nodes = {node for node, raylets in raylets_after.items() if raylets}
         restarted_nodes = {node for node in running_nodes if raylets_after[node] != raylets_before.get(node)}
@@ -189,7 +175,7 @@ class FaultKeywords(Component):
         | Fault Should Need No Repair | isolated | worker-1 | 3 s | noticed=5 s |
         """
         row = ScenarioRow(Faults(kind), target, lasting, during, when, options)
-        repair_decisions = self._inject_fault_and_await_recovery(row, noticed, over)
+        repair_decisions = self._rows.inject_and_await_recovery(row, noticed, over)
         if repair_decisions:
             raise AssertionError(
                 f"the repairs decided during '{kind}' were {format_for_message(repair_decisions)}, should be none"
@@ -219,7 +205,7 @@ class FaultKeywords(Component):
         """
         self.context.skip_unless_supervised()
         row = ScenarioRow(Faults(kind), target, lasting, during, when, options)
-        repair_decisions = self._inject_fault_and_await_recovery(row, noticed, HEALTHY_CLUSTER_TIMEOUT, reason)
+        repair_decisions = self._rows.inject_and_await_recovery(row, noticed, HEALTHY_CLUSTER_TIMEOUT, reason)
         if repair_decisions:
             raise AssertionError(
                 f"the repairs decided during '{kind}' were {format_for_message(repair_decisions)}, should be none"
@@ -246,7 +232,7 @@ class FaultKeywords(Component):
         """
         row = ScenarioRow(Faults(kind), target, lasting, during, when, options)
         if not self.context.is_supervised:
-            if restarted_nodes := self._inject_fault_without_supervisor(row, NODE_STATE_TIMEOUT):
+            if restarted_nodes := self._rows.inject_without_supervisor(row, NODE_STATE_TIMEOUT):
                 raise AssertionError(
                     f"the nodes restarted during '{kind}' were {format_for_message(restarted_nodes)}, should be none"
                 )
@@ -254,7 +240,7 @@ class FaultKeywords(Component):
         min_fault_duration = timedelta(seconds=get_detection_seconds(self.context))
         await_all_reported_running(self.context)
         start_time = time.monotonic()
-        with self._wait_for_moment(row):
+        with self._rows.wait_for_moment(row):
             inject_and_heal(self.context, row.faults, target, max(lasting, min_fault_duration), options)
         restore_lost_nodes(self.context)
         await_healthy(self.context)
@@ -267,7 +253,7 @@ class FaultKeywords(Component):
             raise DeadlineError(f"the alarms during '{kind}' were {format_for_message(alarms)}, should be none")
 
     @keyword(tags=make_fault_tags())
-    @with_argument_check(check_fault_arguments)
+    @with_argument_check(check_timed_fault_arguments)
     def cluster_should_recover_from(
         self,
         kind: Faults,
@@ -283,13 +269,17 @@ class FaultKeywords(Component):
 
         Choose this keyword if it does not matter what the supervisor does. Fails unless all nodes run within
         ``repaired`` after the fault and the operation ``during`` have ended, and keep running for as long as the
-        supervisor needs to detect a dead node. Each node must then run a task.
+        supervisor needs to detect a dead node. Each node must then run a task. A fault that kills nothing needs a
+        ``lasting`` above zero.
 
         | Cluster Should Recover From | disk full + raylet killed | one worker | 5 s | repaired=60 s |
         """
         await_all_reported_running(self.context)
-        with self._wait_for_moment(ScenarioRow(Faults(kind), target, lasting, during, when, options)):
-            inject_and_heal(self.context, Faults(kind), target, timedelta(seconds=scale_seconds(lasting)), options)
+        with self._rows.wait_for_moment(ScenarioRow(Faults(kind), target, lasting, during, when, options)):
+            duration = timedelta(seconds=scale_seconds(lasting))
+            faults = inject_and_heal(self.context, Faults(kind), target, duration, options)
+            if faults and not during:  # else the limit begins at the operation's end, which the page does not know
+                self.context.timeline.record_fault_time_limits(faults[0].id, None, scale_seconds(repaired))
             restore_lost_nodes(self.context)
         states = await_lasting_recovery(self.context, f"the state of every node after '{kind}'", repaired)
         if gap := assert_nodes_run_a_task(self.context, set(states)):
@@ -342,7 +332,7 @@ class FaultKeywords(Component):
 
         | Inject Fault | lossy | worker-1 | percent=30 |
         """
-        self._expiry_check.track(inject_in_turn(self.context, Faults(kind), target, ZERO_DURATION, options))
+        self._expiry_check.track(inject_faults(self.context, Faults(kind), target, ZERO_DURATION, options))
 
     @keyword
     def heal_every_fault(self) -> None:
@@ -401,148 +391,3 @@ class FaultKeywords(Component):
             self._last_test_with_task_check = test
         if gap := assert_nodes_run_a_task(self.context, nodes):
             record_not_checked(str(gap))  # the row asks for a repair; the task is our addition
-
-    def _wait_for_moment(self, row: ScenarioRow) -> AbstractContextManager[float]:
-        return TriggerWaiter(self.context).wait_for_trigger(row.concurrent_operation, row.trigger)
-
-    def _inject_fault_and_await_recovery(
-        self,
-        row: ScenarioRow,
-        detection_timeout: timedelta,
-        recovery_timeout: timedelta,
-        expected_alarm_reason: str = "",
-    ) -> list[_Repair]:
-        """Inject a fault, wait until it is detected, remove it, and wait until the cluster recovers.
-
-        Return the supervisor's repair decisions. If there is no supervisor, detection is not checked, and each
-        restarted node counts as a repair.
-        """
-        # The managers' timeouts are scaled by the same factor.
-        kind, duration = row.faults, timedelta(seconds=scale_seconds(row.fault_duration))
-        if not self.context.is_supervised:
-            restarted = self._inject_fault_without_supervisor(replace(row, fault_duration=duration), recovery_timeout)
-            return [_Repair(node, "start") for node in restarted]
-        await_all_reported_running(self.context)
-        with self._wait_for_moment(row), keep_injected(self.context, kind, row.target, duration, row.options) as faults:
-            start_time, last_injection_time = (min(faults[index].injected_at.values()) for index in (0, -1))
-            targets = list(dict.fromkeys(node for fault in faults for node in fault.targets))
-            # The report times each fault on its own nodes, which may rightly raise no alarm if others have a fault too.
-            self.context.timeline.record_fault_time_limits(
-                faults[-1].id,
-                scale_seconds(detection_timeout) if len(faults) == 1 else None,
-                scale_seconds(recovery_timeout),
-            )
-            first_alarm_time = self._wait_for_first_alarm(
-                kind, targets, (start_time, last_injection_time), detection_timeout, expected_alarm_reason
-            )
-            sleep_for_fault_duration(faults, duration)
-        fault_end_time = time.monotonic() if duration else start_time
-        await_healthy(self.context, recovery_timeout)
-        self._check_incidents_reported(kind, start_time)
-        diagnoses = self.events("diagnosed", since=start_time)
-        assert_causes_fit_faults([(fault.kind, fault.targets) for fault in faults], diagnoses)
-        logger.info(
-            f"'{kind}' on {', '.join(targets)}: noticed after {first_alarm_time - start_time:.2f} s, "
-            f"everything ran {time.monotonic() - fault_end_time:.1f} s after {'its end' if duration else 'it'}"
-        )
-        return [_Repair(event["node"], event["action"]) for event in self.events("decided", since=start_time)]
-
-    def _check_incidents_reported(self, kind: Faults, start_time: float) -> None:
-        """Check that the cluster status has a new incident for each node seen unhealthy since ``start_time``."""
-        first_alarm_time_by_node: dict[str, str] = {}
-        for event in self.events("observed", since=start_time):
-            if event["state"] in UNHEALTHY_STATES:
-                first_alarm_time_by_node.setdefault(event["node"], event["time"])
-        incidents = self.context.cluster.status_cluster().incidents
-        nodes_without_incident = [
-            name
-            for name, alarm_time in first_alarm_time_by_node.items()
-            if name not in incidents or (incidents[name].noticed < alarm_time and not incidents[name].swings)
-        ]
-        if nodes_without_incident:
-            raise AssertionError(
-                f"the status showed no incident of {format_for_message(nodes_without_incident)}, should show '{kind}'"
-            )
-
-    def _inject_fault_without_supervisor(self, row: ScenarioRow, recovery_timeout: timedelta) -> list[str]:
-        """Inject and remove a fault, and wait until all nodes run. Return the nodes on which Ray was restarted."""
-        ensure_cluster_running(self.context)  # damage from an earlier fault must not count against this one
-        node_ids_before = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
-        process_names_before = {name: self._list_process_names(name) for name in node_ids_before}
-        kind, duration = row.faults, row.fault_duration
-        with self._wait_for_moment(row), keep_injected(self.context, kind, row.target, duration, row.options) as faults:
-            self.context.timeline.record_fault_time_limits(faults[-1].id, None, scale_seconds(recovery_timeout))
-            sleep_for_fault_duration(faults, duration)
-        self.context.omissions.record_missed_check(
-            GapError("detection and alarms, because there is no supervisor", SUPERVISOR_GAP)
-        )
-
-        def poll_node_states() -> dict[str, str]:
-            states_by_node = {}
-            for node in self.context.cluster.status_cluster().nodes:
-                is_running = node.state is NodeState.RUNNING
-                can_trust_reported_state = not is_running or process_names_before[
-                    node.name
-                ] <= self._list_process_names(node.name)
-                states_by_node[node.name] = (node.state if can_trust_reported_state else NodeState.INCOMPLETE).value
-                self.context.timeline.record_node_state(node.name, states_by_node[node.name])
-            return states_by_node
-
-        wait_until(
-            f"nobody repaired '{kind}' in time: the state of every node",
-            poll_node_states,
-            lambda observed_states: set(observed_states.values()) == {NodeState.RUNNING.value},
-            recovery_timeout,
-            "running everywhere",
-        )
-        return [
-            node.name
-            for node in self.context.cluster.status_cluster().nodes
-            if node.node_id != node_ids_before.get(node.name)
-        ]
-
-    def _list_process_names(self, node: str) -> set[str]:
-        """Return the names of the cluster's processes on a node.
-
-        Idle Ray workers and the status probe are omitted because they are short-lived.
-        """
-        names = {name for _, name in cluster_processes(self.context.lab, node)}
-        return {name for name in names if not name.startswith(("ray::IDLE", "sage-program"))}
-
-    def _wait_for_first_alarm(
-        self,
-        kind: Faults,
-        targets: list[str],
-        injection_times: tuple[float, float],
-        detection_timeout: timedelta,
-        expected_reason: str,
-    ) -> float:
-        """Return the time of the first alarm after the first injection. The limit counts from the last injection."""
-        start_time, last_injection_time = injection_times
-
-        def read_alarms() -> list[tuple[float, str, str]]:
-            state_events = self.events("observed", since=start_time)
-            alarm_events = [event for event in state_events if event["node"] in targets and event["state"] != "running"]
-            return [
-                (event["monotonic"], event["node"], f"{event['state']}: {event['reason']}") for event in alarm_events
-            ]
-
-        def has_expected_reason(seen_alarms: list[tuple[float, str, str]]) -> bool:
-            return any(expected_reason in alarm_text for _, _, alarm_text in seen_alarms)
-
-        detection_limit_seconds = scale_seconds(detection_timeout)
-        expected_alarms_text = f"at least one{f' with {expected_reason!r}' if expected_reason else ''}"
-        seen_alarms = wait_until(
-            f"the alarms over '{kind}'",
-            read_alarms,
-            has_expected_reason,
-            detection_timeout,
-            expected_alarms_text,
-            lag=timedelta(seconds=1),
-        )
-        first_alarm_time = next(
-            alarm_time for alarm_time, _, alarm_text in seen_alarms if expected_reason in alarm_text
-        )
-        if (delay := first_alarm_time - last_injection_time) > detection_limit_seconds:
-            raise DeadlineError(f"it was detected after {delay:.2f} s, should be {detection_limit_seconds:g} s")
-        return first_alarm_time

@@ -15,7 +15,7 @@ from sage_apps.session import ApplicationSession
 from sage_apps.spec.secrets import check_environment
 from sage_apps.spec.service import Service, validate_upgrade_argument
 from sage_apps.spec.sources import parse_env_assignments
-from sage_harness.vocabulary.checks import check_fault_arguments, with_argument_check
+from sage_harness.vocabulary.checks import check_timed_fault_arguments, with_argument_check
 from sage_harness.vocabulary.faults import Faults
 from sage_harness.vocabulary.http_call import HttpCall
 from sage_harness.vocabulary.moment import NO_DELAY, Moment
@@ -41,7 +41,7 @@ def _check_service(arguments: Mapping[str, Any]) -> tuple[Service, RequestMix]:
 
 
 def _check_fault_and_upgrade_arguments(arguments: Mapping[str, Any]) -> None:
-    check_fault_arguments(arguments)
+    check_timed_fault_arguments(arguments)
     if arguments["upgrade"]:
         validate_upgrade_argument(arguments["upgrade"])
     if arguments["rate"] is not None:

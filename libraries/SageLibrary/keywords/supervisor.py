@@ -19,6 +19,7 @@ from sage_harness.steps.health import (
     read_states_from_supervisor,
     require_supervisor_pid,
 )
+from sage_harness.steps.recovery import await_worker_recovery
 from sage_harness.vocabulary.event import EventNode, check_event
 from sage_harness.vocabulary.node_name import NodeName
 from sage_harness.waiting import format_for_message, wait_for_value, wait_until
@@ -203,15 +204,11 @@ class SupervisorKeywords(Component):
     def worker_should_recover_automatically(self, worker: NodeName, within: timedelta) -> None:
         """Waits until the worker is running again. Does not start the worker. Fails after ``within``.
 
+        The test is inconclusive if nothing has happened to the worker. Check a bystander with `Node Should Be`.
+
         | Worker Should Recover Automatically | worker-1 | within=60 s |
         """
-        wait_until(
-            f"the active workers (waiting for {worker})",
-            lambda: self.context.cluster.status_cluster().active_workers,
-            lambda active_workers: worker in active_workers,
-            within,
-            worker,
-        )
+        await_worker_recovery(self.context, worker, within)
 
     def _send_signal(self, signal_number: signal.Signals) -> None:
         pid = self.get_supervisor_pid()

@@ -10,7 +10,7 @@ from sage_apps.judge.promise import Promise
 from sage_apps.session import ApplicationSession
 from sage_apps.workloads.runner import WorkloadRunner
 from sage_harness.steps.faults import skip_if_any_fault_unsupported
-from sage_harness.vocabulary.checks import check_fault_arguments, with_argument_check
+from sage_harness.vocabulary.checks import check_timed_fault_arguments, with_argument_check
 from sage_harness.vocabulary.faults import Faults
 from sage_harness.vocabulary.moment import NO_DELAY, Moment
 from sage_harness.vocabulary.row import ScenarioRow
@@ -32,7 +32,7 @@ class WorkloadKeywords(ApplicationComponent):
         self._workload_runner = WorkloadRunner(session)
 
     @keyword(tags=make_fault_tags())
-    @with_argument_check(check_fault_arguments)
+    @with_argument_check(check_timed_fault_arguments)
     def work_should_survive(
         self,
         kind: Faults,

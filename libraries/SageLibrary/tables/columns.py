@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
 
@@ -10,6 +11,7 @@ from sage_cli.chinese_words import translate_name, translate_units
 from sage_harness.spreadsheets.own_columns import MIN_SIMILARITY, check_own_column
 from sage_harness.spreadsheets.table_file import CellRows, Table, find_headings
 from sage_harness.vocabulary.choices import normalise_name
+from sage_harness.vocabulary.target import WORDS
 from sage_lab.durations import read_seconds
 from sage_lab.faults import catalogue
 
@@ -70,15 +72,18 @@ def is_fault_heading(heading: str) -> bool:
 
 def is_fault_table(rows: CellRows) -> bool:
     """Return whether rows are meant as a fault table, even with a misspelt heading or fault."""
-    number, headings = find_headings(rows, lambda heading: name_column(heading) in REQUIRED_COLUMNS)
+    _, headings = find_headings(rows, lambda heading: name_column(heading) in REQUIRED_COLUMNS)
     columns = {name_column(heading) for heading in headings if normalise_name(heading) != "kind"}
     if columns >= set(REQUIRED_COLUMNS):
         return True
-    if not columns & set(REQUIRED_COLUMNS) or columns & _COLUMNS_OF_LISTS:
+    if columns & _COLUMNS_OF_LISTS:
         return False
     faults = {kind.name for kind in catalogue()}
-    cells = (cell for row, own in rows.items() if row > number for cell in own)
-    return any(normalise_name(translate_name(cell, "faults")) in faults for cell in cells)
+    fault_rows = [
+        own for own in rows.values() if any(normalise_name(translate_name(cell, "faults")) in faults for cell in own)
+    ]
+    has_target = any(normalise_name(cell) in WORDS or cell.startswith("worker-") for own in fault_rows for cell in own)
+    return has_target or bool(fault_rows and "target" in columns)
 
 
 def index_columns(table: Table) -> dict[str, int]:
@@ -89,7 +94,7 @@ def index_columns(table: Table) -> dict[str, int]:
         if column not in COLUMNS and not find_option(column):
             options = [normalise_name(option.name) for kind in catalogue() for option in kind.options]
             names = [*COLUMNS, *get_close_matches(column, options, n=1, cutoff=MIN_SIMILARITY)]
-            check_own_column(table, index, names, "it seems to have times" if _has_times(table, index) else "")
+            check_own_column(table, index, names, _describe_suspicion(table, index, options))
         elif indexes.setdefault(column, index) != index and column != "notes":
             raise ValueError(f"{place}: '{heading}' and '{table.headings[indexes[column]]}' are one column; remove one")
     for column in REQUIRED_COLUMNS:
@@ -98,9 +103,12 @@ def index_columns(table: Table) -> dict[str, int]:
     return indexes
 
 
-def _has_times(table: Table, index: int) -> bool:
-    """Return whether a column has only durations, which the team may take for limits that are checked."""
-    cells = [own[index] for own in table.rows.values() if own[index]]
-    if not cells or any(":" in cell or read_seconds(translate_units(cell)) is None for cell in cells):
-        return False
-    return bool(_TIME_HEADING_PATTERN.search(table.headings[index]) or any(map(_UNIT_PATTERN.search, cells)))
+def _describe_suspicion(table: Table, index: int, options: Sequence[str]) -> str:
+    """Return what a column of times or numbers may be meant as, which nothing would check or apply."""
+    heading, cells = table.headings[index], [own[index] for own in table.rows.values() if own[index]]
+    if not cells or any(":" in cell or read_seconds(translate_units(cell.rstrip("% "))) is None for cell in cells):
+        return ""
+    if _TIME_HEADING_PATTERN.search(heading) or any(map(_UNIT_PATTERN.search, cells)):
+        return "it seems to have times"
+    letters = re.sub(r"\W", "", heading.lower())
+    return next((f"it may be the option '{name}'" for name in options if letters.startswith(name)), "")

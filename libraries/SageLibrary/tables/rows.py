@@ -89,6 +89,9 @@ class _RowReader:
                 raise ValueError(f"'{pseudo.pop()}' is no fault of a node; expect 'recovery' or 'work survives'")
         times = self._read_times(timeout_seconds)
         arguments = [str(faults), str(target), times.pop("lasting", "0 s")]
+        if expect in {"recovery", "work survives"}:
+            with self._blame("lasting"):
+                faults.check_duration(parse_timedelta(arguments[-1]))
         if "reason" in cells:
             arguments.append(cells["reason"])
         if "workload" in cells:

@@ -6,7 +6,8 @@ Promises are checked by comparing a run under the fault with a fault-free run.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Self
@@ -20,6 +21,13 @@ from sage_harness.vocabulary.times import parse_timedelta
 
 SAME_OUTPUT_PHRASE = "same output"
 FINISH_WITHIN_PHRASE = "finish within"
+_NUMBER_PATTERN = re.compile(r"-?\d[\d.,]*")
+_TIME_PATTERN = re.compile(
+    r"\d[\d.,]* ?(?:[mnuµ]?s|secs?|seconds?|min(?:ute)?s?|h|hours?|\w*/s(?:ec)?)\b|\d+:\d\d[\d:.]*"
+    r"|\b(?:took|elapsed|time|duration|seconds|latency|throughput)\W{1,3}[\d.,]+",
+    re.IGNORECASE,
+)
+"""Matches a duration, a time of day or a rate. Rounded, these can be equal in two runs without faults."""
 
 
 @dataclass(frozen=True)
@@ -95,3 +103,28 @@ def describe_output_difference(baseline: ProgramResult, result: ProgramResult, *
     )
     difference = baseline_content.describe_difference(actual_content)
     return difference and f"its output differs from the run without faults: {difference}"
+
+
+def mask_numbers(line: str) -> str:
+    return _NUMBER_PATTERN.sub("0", line.strip())
+
+
+def find_changed_line(baseline: ProgramResult, result: ProgramResult, get_control: Callable[[], ProgramResult]) -> str:
+    """Describe a line that a fault has changed or removed, or return an empty string.
+
+    A line does not count if those of its form vary without faults too. ``get_control`` returns such a second run.
+    """
+    normal, actual = _group_by_form(baseline), _group_by_form(result)
+    for form, lines in normal.items():
+        if (missing := lines - actual[form]) and _group_by_form(get_control())[form] == lines:
+            now = next((f"'{line}'" for line in actual[form] - lines), "not")
+            return f"it printed '{next(iter(missing))}' twice without faults, and {now} now"
+    return ""
+
+
+def _group_by_form(result: ProgramResult) -> dict[str, Counter[str]]:
+    groups: dict[str, Counter[str]] = defaultdict(Counter)
+    for line in extract_driver_output(result):
+        text = _TIME_PATTERN.sub("TIME", line.strip())
+        groups[mask_numbers(text)][text] += 1
+    return groups

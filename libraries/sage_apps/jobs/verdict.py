@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -20,6 +19,8 @@ from sage_apps.jobs.promise import (
     count_unattributed_lines,
     describe_output_difference,
     extract_driver_output,
+    find_changed_line,
+    mask_numbers,
 )
 from sage_apps.jobs.result_files import ResultContent
 from sage_apps.jobs.resumption import Resumption
@@ -49,10 +50,6 @@ DUPLICATED_ROWS_ADVICE = (
     "that a retry replaces, or with a unique key, instead of appending"
 )
 REPEATED_FAULT_ADVICE = "the fault came {0} times, so a limit on retries or restarts has to allow at least {0}"
-
-
-def _mask_numbers(line: str) -> str:
-    return re.sub(r"-?\d[\d.,]*", "0", line.strip())
 
 
 def _make_broken_result(promise: str, message: str, *advice: str, is_only_late: bool = False) -> PromiseResult:
@@ -324,10 +321,14 @@ class JobRunChecker:
             ]
             return PromiseResult(phrase, PromiseState.HELD, ", ".join(compared))
         if restarted_actors and (difference := describe_output_difference(baseline_result, result)):
-            names = format_short_list(restarted_actors)
-            message = f"actor {names} was restarted and may have lost its state; {difference}"
-            return _make_unproven_result(phrase, message, MISSING_RESULT_CHECK_ADVICE)
-        return None
+            change = (
+                f"actor {format_short_list(restarted_actors)} was restarted and may have lost its state; {difference}"
+            )
+        elif is_loss_proven:
+            change = ""
+        else:
+            change = find_changed_line(baseline_result, result, lambda: self.get_control_run().program_result)
+        return _make_unproven_result(phrase, change, MISSING_RESULT_CHECK_ADVICE) if change else None
 
     def _explain_empty_comparison(self, run: JobRun) -> str:
         """Return why equal results prove nothing, or an empty string if they do."""
@@ -361,9 +362,9 @@ class JobRunChecker:
         if not expected:
             return ""
         all_normal_lines = (baseline.errors + baseline.output).splitlines()
-        forms = {_mask_numbers(line) for line in all_normal_lines if contains_text(line, expected)}
+        forms = {mask_numbers(line) for line in all_normal_lines if contains_text(line, expected)}
         normal_lines, lines = (
-            [line for line in (one.errors + one.output).splitlines() if _mask_numbers(line) in forms]
+            [line for line in (one.errors + one.output).splitlines() if mask_numbers(line) in forms]
             for one in (baseline, result)
         )
         # A running count passes the expected number on its way to a wrong one.

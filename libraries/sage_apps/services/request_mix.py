@@ -24,6 +24,7 @@ from sage_harness.vocabulary.paths import locate_path
 
 DEFAULT_REQUESTS_PER_SECOND, MAX_REQUESTS_PER_SECOND = 10.0, 200.0
 REQUESTS_FILE_COLUMNS = ("name", *REQUEST_SETTING_NAMES, "weight", "rate", "secret", "comment")
+_NOTE_COLUMN_PATTERN = re.compile(r"(id|no|ticket|owner|priority|description|notes?|备注)(_|$)")
 _OTHER_COLUMN_NAMES = {"method": "ask", "url": "ask", "path": "ask", "query": "ask", "payload": "body"}
 
 
@@ -155,6 +156,8 @@ def _check_columns(path: Path, columns: Sequence[str]) -> None:
         ]
         if meant := _OTHER_COLUMN_NAMES.get(column) or next(iter(similar), "ask" if "ask" in absent else ""):
             raise ValueError(f"{path}: unknown column '{column}'; did you mean '{meant}'? {known}")
+        if "expect" in absent and not _NOTE_COLUMN_PATTERN.match(column):  # in any language, it may have the answers
+            raise ValueError(f"{path}: unknown column '{column}'; call it 'expect', or else 'note {column}'. {known}")
         logger.warn(f"{path}: the column '{column}' is ignored. {known}")
 
 
@@ -179,12 +182,15 @@ def _read_request_rows(path: Path) -> dict[int, dict[str, str]]:
 def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemplate]:
     parse_headers(defaults.get("headers", ""))  # validate first, so that an error here is not blamed on a CSV row
     templates: list[RequestTemplate] = []
+    named: dict[str, RequestTemplate] = {}
     rows = _read_request_rows(path)
     for row_number, cells in rows.items():
         try:
-            templates.append(RequestTemplate(defaults, cells, path.parent, templates))
+            templates.append(template := RequestTemplate(defaults, cells, path.parent, named))
         except ValueError as error:
             raise ValueError(f"{path}, row {row_number}: {error}") from error
+        if template.name:
+            named[normalise_name(template.name)] = template
     for row_number, template in zip(rows, templates, strict=True):
         if not template.is_in_traffic and not template.answers.used_fields:
             raise ValueError(

@@ -6,10 +6,11 @@ import json
 import mimetypes
 import re
 import secrets
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
+from types import MappingProxyType
 
 from sage_apps.services.flows import KeptAnswers, choose_answers, is_secret_field
 from sage_apps.services.headers import find_credential_placeholders, load_env_secrets, parse_headers
@@ -61,12 +62,12 @@ class RequestTemplate:
         defaults: Mapping[str, str],
         row: Mapping[str, str],
         directory: Path,
-        earlier_templates: Sequence[RequestTemplate] = (),
+        earlier_templates: Mapping[str, RequestTemplate] = MappingProxyType({}),
     ) -> None:
         """Build a template from one row of a requests file, using ``defaults`` for missing settings.
 
         Body and data files are looked up in ``directory`` first. The request may use the answers of
-        ``earlier_templates``. Raises ValueError for an invalid setting.
+        ``earlier_templates``, whose keys are their normalised names. Raises ValueError for an invalid setting.
         """
         settings = {
             **dict.fromkeys((*REQUEST_SETTING_NAMES, "name", "rate", "secret"), ""),
@@ -108,9 +109,7 @@ class RequestTemplate:
         }
         self.answers = KeptAnswers(self.name, secret_names - set(data_columns))
         self._sources, borrowed_names = self._link_to(earlier_templates)
-        self._check_placeholders(
-            data_columns, borrowed_names, is_flow=any(one.name for one in (self, *earlier_templates))
-        )
+        self._check_placeholders(data_columns, borrowed_names, is_flow=bool(self.name or earlier_templates))
         for number, values in data_rows.items():
             for text in (self.unfilled_probe.expected_text, self.unfilled_probe.expected_text_after_upgrade):
                 if text and not fill_placeholders(text, values).strip():
@@ -185,13 +184,15 @@ class RequestTemplate:
         paths = [call.path for call in (probe.call, probe.read_back_call) if call]
         return [*paths, probe.body, *probe.headers.values(), probe.expected_text, probe.expected_text_after_upgrade]
 
-    def _link_to(self, earlier_templates: Sequence[RequestTemplate]) -> tuple[list[KeptAnswers], list[str]]:
+    def _link_to(self, earlier_templates: Mapping[str, RequestTemplate]) -> tuple[list[KeptAnswers], list[str]]:
         """Tell earlier requests which fields this one uses. Return their answers, and the placeholders' names."""
         sources, borrowed_names = [], []
         credential_names = find_credential_placeholders(self.unfilled_probe.headers)
-        for template in (template for template in earlier_templates if template.name):
+        placeholders = find_placeholder_names(*self.list_texts())
+        keys = dict.fromkeys(normalise_name(name.partition(".")[0]) for name in placeholders)
+        for template in filter(None, map(earlier_templates.get, keys)):
             prefix = f"{template.name}."
-            if names := [name for name in find_placeholder_names(*self.list_texts()) if name.startswith(prefix)]:
+            if names := [name for name in placeholders if name.startswith(prefix)]:
                 secret_fields = {name.removeprefix(prefix) for name in names if name in credential_names}
                 template.answers.used_fields |= {name.removeprefix(prefix) for name in names}
                 template.answers.secret_fields |= secret_fields
@@ -265,15 +266,11 @@ def _parse_amount(column: str, text: str) -> float:
     return float(text.replace(",", "."))
 
 
-def _parse_name(name: str, earlier_templates: Sequence[RequestTemplate]) -> str:
-    taken_names = [
-        ENV_PLACEHOLDER_PREFIX[:-1],
-        RESPONSE_PLACEHOLDER_PREFIX[:-1],
-        *(one.name for one in earlier_templates),
-    ]
+def _parse_name(name: str, earlier_templates: Mapping[str, RequestTemplate]) -> str:
+    reserved_names = (ENV_PLACEHOLDER_PREFIX[:-1], RESPONSE_PLACEHOLDER_PREFIX[:-1])
     if name and not re.fullmatch(REQUEST_NAME_PATTERN, name):
         raise ValueError(f"'{name}' cannot name a request; use only letters, digits, spaces, '-' and '_'")
-    if name and normalise_name(name) in map(normalise_name, taken_names):
+    if name and ((key := normalise_name(name)) in earlier_templates or key in reserved_names):
         raise ValueError(f"the name '{name}' is taken; choose another")
     return name
 

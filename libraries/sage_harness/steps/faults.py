@@ -57,53 +57,72 @@ def skip_if_any_fault_unsupported(context: Context, faults: Faults) -> None:
             skip_unless_fault_supported(context, FaultKind(name))
 
 
-def notify_observers_and_inject(
-    context: Context, kind: FaultKind, target: Target, duration: timedelta, options: FaultOptions | None = None
-) -> Fault:
-    """Tell the registered observers which nodes are about to get a fault, and then inject the fault.
-
-    Raises GapError if the lab does not support the fault.
-    """
-    skip_unless_fault_supported(context, kind)
-    options = Faults(kind.value).add_actor_option(target, options or {})
-    nodes = target.nodes(context.machines)
-    context.notify_fault_observers(nodes)
-    options = {**_get_hook_options(context, kind, target), **options}
-    fault = inject_on_nodes(context, kind, nodes, duration, options)
-    if kind_of(kind).family is Family.SSH:
-        context.ssh_faults.append(fault)
-        context.log_out_if_ssh_is_faulty()
-    return fault
-
-
-def inject_in_turn(
-    context: Context, faults: Faults, target: Target, duration: timedelta, options: FaultOptions
+def inject_faults(
+    context: Context,
+    faults: Faults,
+    target: Target,
+    duration: timedelta,
+    options: FaultOptions,
+    *,
+    is_under_work: bool = False,
 ) -> list[Fault]:
-    """Inject faults in the order written, and return them. If one fails, the earlier ones are healed.
+    """Inject faults in the order written, and return them. If one fails, the others are healed.
 
-    Raises GapError before any injection if the lab does not support one of them.
+    Under work, faults on different nodes come at once, and a node that is lost for good stays off until
+    `restore_lost_nodes`. Raises GapError before any injection if the lab does not support one of the faults, and
+    ValueError if one cannot hit its target.
     """
     skip_if_any_fault_unsupported(context, faults)
     options_by_fault = group_options_by_fault(faults.names, faults.add_actor_option(target, options))
-    # An earlier fault may remove what a description such as "the node of actor" looks for.
-    target = target.resolved(context.machines) if len(faults.names) > 1 else target
+    # All nodes are chosen first: a fault may remove what a description such as "the node of actor" looks for.
+    pairs = [(name, own) for name, own in faults.pair_with_targets(target) if name not in PSEUDO_FAULT_NAMES]
+    plan = [(FaultKind(name), own, own.nodes(context.machines)) for name, own in pairs]
+    for kind, _, nodes in plan:
+        if is_under_work and get_traits(kind).place is Place.WORKER and not set(nodes) <= _list_worker_names(context):
+            raise ValueError(f"only a worker can be '{kind.value}'; target one, or use 'power cut'")
+        context.notify_fault_observers(nodes)
     injected: list[Fault] = []
+
+    def inject_one(kind: FaultKind, own_target: Target, nodes: list[str]) -> None:
+        stays_down = is_under_work and get_traits(kind).stays_down
+        values = _get_hook_options(context, kind, own_target) | options_by_fault[kind.value]
+        injected.append(
+            fault := inject_on_nodes(context, kind, nodes, duration + stays_down * LASTING_FAULT_LEASE, values)
+        )
+        if stays_down:
+            context.lasting_faults.append(fault)
+        if kind_of(kind).family is Family.SSH:
+            context.ssh_faults.append(fault)
+
+    all_nodes = [node for _, _, nodes in plan for node in nodes]
     try:
-        for name, own_target in faults.pair_with_targets(target):
-            kind = FaultKind(name)
-            injected.append(notify_observers_and_inject(context, kind, own_target, duration, options_by_fault[name]))
+        # Faults on the same node come in turn, because each must verify its own effect.
+        if is_under_work and len(plan) > 1 and len(all_nodes) == len(set(all_nodes)):
+            with ThreadPoolExecutor() as pool:
+                list(pool.map(lambda step: inject_one(*step), plan))
+        else:
+            for step in plan:
+                inject_one(*step)
     except BaseException:
         _heal_together(context, injected)
         raise
+    if any(kind_of(kind).family is Family.SSH for kind, _, _ in plan):
+        context.log_out_if_ssh_is_faulty()
     return injected
 
 
 @contextmanager
 def keep_injected(
-    context: Context, faults: Faults, target: Target, duration: timedelta, options: FaultOptions
+    context: Context,
+    faults: Faults,
+    target: Target,
+    duration: timedelta,
+    options: FaultOptions,
+    *,
+    is_under_work: bool = False,
 ) -> Iterator[list[Fault]]:
-    """Inject faults in turn, and heal them after the block. If the block fails, evidence is taken first."""
-    injected = inject_in_turn(context, faults, target, duration, options)
+    """Inject faults as `inject_faults` does, and heal them after the block. A failure takes evidence first."""
+    injected = inject_faults(context, faults, target, duration, options, is_under_work=is_under_work)
     try:
         yield injected
     except Exception:
@@ -114,6 +133,7 @@ def keep_injected(
 
 
 def _heal_together(context: Context, faults: Sequence[Fault]) -> None:
+    faults = [fault for fault in faults if fault not in context.lasting_faults]
     if len(faults) > 1:
         heal_all(context.lab, only=[fault.id for fault in faults])
     elif faults:
@@ -163,49 +183,17 @@ def inject_and_heal(
         sleep_until_elapsed(start_time, duration)
         return []
     skip_if_any_fault_unsupported(context, faults)
-    options_by_fault = group_options_by_fault(faults.names, faults.add_actor_option(target, options))
     if FaultKind.EVICTED in faults.names and context.rows.draft.fault and EVICTION_NOTE not in context.rows.draft.notes:
         context.rows.add_notes(EVICTION_NOTE)
-    planned_injections = [
-        (name, fault_target.nodes(context.machines), fault_target)
-        for name, fault_target in faults.pair_with_targets(target)
-    ]
-    for name, nodes, _ in planned_injections:
-        if get_traits(name).place is Place.WORKER and not set(nodes) <= _list_worker_names(context):
-            raise ValueError(f"only a worker can be '{name}'; target one, or use 'power cut'")
+    rolls = [own.nodes(context.machines) for name, own in faults.pair_with_targets(target) if name == ROLLING_RESTART]
+    for nodes in rolls:
         context.notify_fault_observers(nodes)
-    injected_faults: list[Fault] = []
-
-    def inject_fault(name: str, nodes: list[str], fault_target: Target) -> None:
-        option_values = _get_hook_options(context, name, fault_target) | options_by_fault[name]
-        is_lasting = get_traits(name).stays_down
-        lease = duration + LASTING_FAULT_LEASE if is_lasting else duration
-        injected_faults.append(fault := inject_on_nodes(context, FaultKind(name), nodes, lease, option_values))
-        if is_lasting:
-            context.lasting_faults.append(fault)
-
     with ThreadPoolExecutor() as pool:
-        rolling_restart_futures = [
-            pool.submit(_run_rolling_restart, context, nodes)
-            for name, nodes, _ in planned_injections
-            if name not in options_by_fault
-        ]
-        try:
-            # Faults on the same node are injected in turn, because each must verify its own effect.
-            target_nodes = [node for name, nodes, _ in planned_injections if name in options_by_fault for node in nodes]
-            with ThreadPoolExecutor(None if len(target_nodes) == len(set(target_nodes)) else 1) as injection_pool:
-                for future in [
-                    injection_pool.submit(inject_fault, name, nodes, fault_target)
-                    for name, nodes, fault_target in planned_injections
-                    if name in options_by_fault
-                ]:
-                    future.result()
+        rolling_restart_futures = [pool.submit(_run_rolling_restart, context, nodes) for nodes in rolls]
+        with keep_injected(context, faults, target, duration, options, is_under_work=True) as injected_faults:
             run_during_fault()
             if injected_faults:
                 sleep_for_fault_duration(injected_faults, duration)
-        finally:
-            faults_to_heal = [fault for fault in injected_faults if not get_traits(fault.kind).stays_down]
-            _heal_together(context, faults_to_heal)
         restore_after_healing(context)
         healed_at = time.monotonic()
         fault_records = [
@@ -215,7 +203,7 @@ def inject_and_heal(
                 fault.targets,
                 injected=min(fault.injected_at.values()),
                 effective=max(fault.effective_at.values()),
-                healed=healed_at if fault in faults_to_heal else None,
+                healed=None if fault in context.lasting_faults else healed_at,
             )
             for fault in injected_faults
         ]

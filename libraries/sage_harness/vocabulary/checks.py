@@ -8,6 +8,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -83,6 +84,13 @@ def check_fault_arguments(arguments: Mapping[str, Any]) -> None:
     faults = Faults.parse(arguments["kind"])
     faults.pair_with_targets(Target(arguments["target"]))
     group_options_by_fault(faults.names, arguments["options"], [name for name in arguments if name != "options"])
+
+
+def check_timed_fault_arguments(arguments: Mapping[str, Any]) -> None:
+    """Validate the arguments of a keyword that heals after ``lasting``, whatever has happened. Raises ValueError."""
+    check_fault_arguments(arguments)
+    if isinstance(lasting := arguments.get("lasting"), timedelta):
+        Faults.parse(arguments["kind"]).check_duration(lasting)
 
 
 def check_real_fault_arguments(arguments: Mapping[str, Any]) -> None:

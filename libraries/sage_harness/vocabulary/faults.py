@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import timedelta
 from typing import Self
 
 from sage_cli.chinese_words import translate_name
@@ -104,6 +105,12 @@ class Faults(str):
     @property
     def hits_shared_directory(self) -> bool:
         return any(each.place is Place.SHARED_DIRECTORY for each in self.traits)
+
+    def check_duration(self, duration: timedelta) -> None:
+        """Raise ValueError if the faults would be healed at once, and leave nothing to recover from."""
+        has_effect = any(each.is_instant or each.kills is not Kills.NOTHING for each in self.traits)
+        if not (duration or has_effect or {*self.names} & {*PSEUDO_FAULT_NAMES, FaultKind.DEPENDENCY_KILLED.value}):
+            raise ValueError(f"'{self}' kills nothing, so 0 s of it test nothing; give it a time, such as 8 s")
 
     def find_implied_target(self) -> str:
         """Return the one target that suits all these faults, or an empty string if there is a choice.

@@ -11,10 +11,10 @@ WARNING_PATTERN = re.compile(r"^(?:\[[^\]]* )?W \d+ \d+\]|\bWARN(?:ING)?\b")
 JOURNAL_FAILURE_PATTERN = re.compile(r"  (?:success: False|error: )")
 """Matches the text of a journal event that reports a failure. The `moments` module produces that text."""
 HEALTH_POLL_REGEX = (
-    "GET /api/[^ ]* HTTP/1[.][01]. 200 .* .sage-cluster.$"
+    "GET /api/[^ ]* HTTP/1[.][01]. (200|404) .* .sage-cluster.$"
     "|GET /api/v0/nodes[?]detail=1&limit=10000 HTTP/1[.]1. 200 .* .Python-urllib/[0-9.]*.$"
 )
-"""Matches a successful health check request in Ray's access logs.
+"""Matches a health check in Ray's access logs, also of a path that this Ray lacks.
 
 The cluster manager's requests are recognised by their user agent, and the test library's requests by their query
 string. The pattern must work in both Python and awk.

@@ -15,6 +15,7 @@ from robot import result
 from sage_results.recording.about import collect_run_metadata
 from sage_results.recording.account import NO_SCOPE, Account, Scope
 from sage_results.recording.accounting import ENTRY_NAMES
+from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, CAVEAT_METADATA_KEYS
 from sage_results.recording.judgement import judge
 from sage_results.recording.metadata import (
     FILE_METADATA_KEY,
@@ -173,7 +174,7 @@ def _merge_runs(
     tests = [_apply_judgement(records_by_name.get(test.name), test) for test in judgement.tests]
     metadata_values_by_key = {
         key: dict.fromkeys(run.about[key] for run in runs_to_merge if key in run.about)
-        for key in (LAB_METADATA_KEY, MANAGERS_METADATA_KEY, *read_run_metadata(suite))
+        for key in (LAB_METADATA_KEY, MANAGERS_METADATA_KEY, APPLICATION_NAME_METADATA_KEY, *CAVEAT_METADATA_KEYS)
     }
     durations_by_label: dict[str, list[float]] = {}
     for run in runs_to_merge:

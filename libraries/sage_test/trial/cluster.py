@@ -17,7 +17,6 @@ from sage_cli.sizes import parse_size
 from sage_cluster.config import schema
 from sage_harness.vocabulary.cell import escape_robot_cell
 
-FAST_KEEPALIVE_MS_TEXT = str(1000 * schema.FAST_KEEPALIVE_SECONDS)
 TRIAL_OBJECT_STORE_BYTES = 400_000_000
 """The object store size in bytes. The lab's default is only large enough for the built-in workloads."""
 MAX_WORKERS, MAX_WORKERS_OF_OTHER_LABS = 4, 2
@@ -60,9 +59,18 @@ class TrialCluster:
 
 
 def plan_cluster(
-    options: ClusterOptions, variables: Mapping[str, str], manifest: Manifest | None, *, is_service: bool
+    options: ClusterOptions,
+    variables: Mapping[str, str],
+    manifest: Manifest | None,
+    *,
+    is_service: bool,
+    has_time_limit: bool = False,
 ) -> TrialCluster:
-    """Return the cluster for an application whose ``--env`` has these variables. Raises ValueError."""
+    """Return the cluster for an application whose ``--env`` has these variables. Raises ValueError.
+
+    A verdict about times, as every service's is, needs the keepalive that users' clusters have. A job without a time
+    limit gets a short one, which only saves it from waiting for each lost node.
+    """
     described_groups = manifest.groups if manifest else ()
     head, *groups = described_groups or [NodeGroup("head", 1, settings={"num_cpus": 0})]
     cluster = TrialCluster(0, {"recovery.enabled": "${SUPERVISED}", "recovery.stable_after": "2"})
@@ -82,11 +90,11 @@ def plan_cluster(
     keepalives = [
         one.get(KEEPALIVE_ENV_VAR) for one in (variables, *(group.ray_variables for group in (head, *groups)))
     ]
-    keepalive_ms = next(
-        filter(None, keepalives), RAY_DEFAULT_KEEPALIVE_MS if described_groups else FAST_KEEPALIVE_MS_TEXT
-    )
-    if keepalive_ms == FAST_KEEPALIVE_MS_TEXT and not described_groups:
-        cluster.settings["cluster.keepalive"] = str(schema.FAST_KEEPALIVE_SECONDS)
+    own_seconds = schema.DEFAULT_KEEPALIVE_SECONDS if is_service or has_time_limit else schema.FAST_KEEPALIVE_SECONDS
+    own_ms = str(1000 * own_seconds)
+    keepalive_ms = next(filter(None, keepalives), RAY_DEFAULT_KEEPALIVE_MS if described_groups else own_ms)
+    if keepalive_ms == own_ms and not described_groups:
+        cluster.settings["cluster.keepalive"] = str(own_seconds)
     elif not keepalives[0]:  # the manifest decides, and our default would override its groups' variables
         cluster.settings["cluster.keepalive"] = str(schema.RAY_KEEPALIVE_SECONDS)
     else:

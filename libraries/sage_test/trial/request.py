@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Self
 
+from sage_apps.jobs.promise import FINISH_WITHIN_PHRASE
 from sage_apps.judge.writes import LOSE_NO_WRITE_PHRASE, SHOW_NO_DUPLICATE_PHRASE, WRITE_PROMISE_PHRASES
 from sage_apps.services.request_mix import RequestMix
 from sage_apps.spec.job import Job
@@ -148,7 +149,14 @@ class Trial:
             definition = _define(application, options)
         variables = dict(assignment.partition("=")[::2] for assignment in options.env)
         _check_secrets(definition, variables)
-        cluster = plan_cluster(options.cluster, variables, definition.manifest, is_service=application.is_service)
+        has_time_limit = any(normalise_name(one).startswith(FINISH_WITHIN_PHRASE) for one in options.faults.should)
+        cluster = plan_cluster(
+            options.cluster,
+            variables,
+            definition.manifest,
+            is_service=application.is_service,
+            has_time_limit=has_time_limit,
+        )
         cluster.differences[:0] = release.differences
         if release.has_recoverable_gcs:
             cluster.settings["recovery.keep_workers"] = "true"

@@ -43,7 +43,8 @@ CASES = {
     f"{SHOP} | ask=GET /price?item=3 expect=42": "FAIL 'expect=' follows a single space",
     f"{SHOP} | ask=GET /search?q=a status=open": "WARN 'status=' follows a single space",
     f"{SHOP} | ask=GET /search?q=a status\\=open": "",
-    JOB.format("python sums.py expect=total"): "WARN 'expect=' follows a single space",
+    JOB.format("python sums.py expect=total"): "FAIL 'expect=' follows a single space",
+    JOB.format("python sums.py timeout=30"): "WARN 'timeout=' follows a single space",
     JOB.format("python sums.py 'a expect=b'"): "",
     JOB.format(escape_robot_cell("python sums.py timeout=3")): "",
     "部署服务 | shop/serve.yaml | 请求=GET /?item=3 应含=42": "FAIL '应含=' follows a single space",
@@ -115,7 +116,7 @@ def test_a_real_run_warns_before_its_first_step_and_refuses_a_lost_check(tmp_pat
         "监督进程应记录 | head | repaird",
         "Freez | head",
     ]
-    lines = write_suite(tmp_path, [*cases, JOB.format("python sums.py expect=total")])
+    lines = write_suite(tmp_path, [*cases, JOB.format("python sums.py timeout=30")])
     done = run_robot_forked("--log", "none", "--report", "none", "a.robot", cwd=tmp_path, SAGE_LAB_HOME=str(tmp_path))
     early_lines = re.findall(r"a.robot:(\d+)", done.stderr.partition("begun")[0])
     assert list(map(int, early_lines)) == list(lines.values())[1:], done.stderr

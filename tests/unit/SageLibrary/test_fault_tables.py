@@ -96,7 +96,7 @@ def test_text_that_is_not_unicode_is_named_with_its_cell(tmp_path):
 
 def test_no_sheet_is_left_out_in_silence(tmp_path):
     path = write_xlsx(tmp_path, [HEADINGS, ROW], lambda sheet: sheet.parent.create_sheet("More").append(ROW))
-    with pytest.raises(ValueError, match="has the sheets Sheet, More"):
+    with pytest.raises(ValueError, match="sheet More"):
         read_calls(path)
 
 

@@ -15,7 +15,6 @@ from unittest.mock import MagicMock, patch
 from robot.libraries.BuiltIn import BuiltIn
 from sage_cluster import OperationResult
 from sage_lab import Capability
-from sage_harness.steps.faults import skip_unless_fault_supported
 from sage_harness.steps.operations import store_result
 
 def play_a_small_lab():
@@ -26,16 +25,16 @@ def play_a_small_lab():
     context.cluster.workers.stop_workers.return_value = OperationResult("stop workers")
     lab = MagicMock(nodes=[], unsupported_reason=lambda needed: "" if needed is Capability.POWER else "it is small")
     lab.config_path = BuiltIn().get_variable_value("${OUTPUT DIR}") + "/missing.yaml"
-    type(context).lab = lab
+    type(context).lab, type(context).machines = lab, []
     type(context).uses_external_commands = True
 
     def inject(context, kind, *_):
-        skip_unless_fault_supported(context, kind)
         if kind == "reboot":  # a keyword that runs an operation beside its own work
             store_result(context, OperationResult("restart", error="worker-1 is gone"))
         return MagicMock(kind=kind, injected_at={"head": time.monotonic()}, record=MagicMock(lease=300.0))
 
-    patch("sage_harness.steps.faults.notify_observers_and_inject", inject).start()
+    patch("sage_harness.steps.faults.inject_on_nodes", inject).start()
+    patch("sage_harness.vocabulary.target.Target.nodes", lambda *_: ["head"]).start()
 """
 PANIC, RESET, CUT = (f"Inject Fault    {fault}    head" for fault in ("kernel panic", "reset", "power cut"))
 TABLE = f"[Template]    Run Keyword; {CUT}; "

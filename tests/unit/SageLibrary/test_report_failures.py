@@ -200,9 +200,9 @@ def test_summaries_for_job_pages_and_programs(output: Path, tmp_path: Path) -> N
         == "The cluster, its managers or the application did not behave as required. 1 passed, 1 flaky, 2 failed."
     )
     assert text[-3:] == [
-        "| Mixed.Bad | failed | 0 | a \\| pipe |",
-        "| Mixed.Table | failed | 0 | 1 != 2 (and 1 more) |",
-        "| Mixed.Late | flaky | 0 | passed at a later attempt |",
+        "| Mixed.Bad | failed | 0 | a \\| pipe |  |",
+        "| Mixed.Table | failed | 0 | 1 != 2 (and 1 more) |  |",
+        "| Mixed.Late | flaky | 0 | passed at a later attempt |  |",
     ]
     content = json.loads(data.read_text())
     assert (content["verdict"], content["status"]) == ("failed", 1)
@@ -251,11 +251,21 @@ def test_the_command_has_the_variables_of_the_run(monkeypatch: pytest.MonkeyPatc
     assert failures.build_rerun_command(replace(failed(name="One"), invocation=Invocation(options))) == f"robot {shown}"
 
 
-@pytest.mark.parametrize("name", ["Processes: raylet killed", "One #3"])
-def test_the_command_knows_tests_that_were_made_of_others(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+@pytest.mark.parametrize(
+    ("fields", "command"),
+    [
+        (
+            {"name": "Processes: raylet killed", "row": "raylet killed"},
+            "sage-test run --test 'Processes: raylet killed'",
+        ),
+        ({"name": "One #3", "repetition": 3}, "robot --test One"),
+        ({"name": "Issue #4711"}, "robot --test 'Issue #4711'"),
+    ],
+)
+def test_the_command_knows_tests_that_were_made_of_others(monkeypatch, fields, command):
     for setting in failures.RERUN_ENVIRONMENT_VARIABLES:
         monkeypatch.delenv(setting, raising=False)
-    assert failures.build_rerun_command(failed(name=name)) == f"sage-test run --test '{name}' 'robot/my failure.robot'"
+    assert failures.build_rerun_command(replace(failed(), **fields)) == f"{command} 'robot/my failure.robot'"
 
 
 def test_the_evidence_says_when_the_test_began_by_the_nodes_own_clock(tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -41,10 +42,10 @@ def failed(name: str = "Shop", message: str = "no", place: str = "") -> Finished
 
 @pytest.mark.parametrize("text", MARKUP)
 def test_the_summary_shows_suite_test_and_message_literally(text: str) -> None:
-    page = rendered(format_results_as_markdown([failed(text, text)], text))
+    page = rendered(format_results_as_markdown([replace(failed(text, text), documentation=text)], text))
     assert page.tags == {"h2", "p", *TABLE}
     assert page.text.startswith(f"{text}: failed")
-    assert page.rows[1] == [text, "failed", "1", text]
+    assert page.rows[1] == [text, "failed", "1", text, text]
 
 
 @pytest.mark.parametrize("text", MARKUP)

@@ -9,7 +9,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from sage_test.project import render_project_files
+from sage_test.project import WORKBOOK_PATH, render_project_files
 from sage_test.running.cli import main
 from tests.support.programs import make_program
 
@@ -33,7 +33,7 @@ def test_the_workflow_skips_forks_and_leaves_a_runner_clean(tmp_path):
     init(tmp_path)
     job = yaml.safe_load((tmp_path / ".github/workflows/cluster.yml").read_text())["jobs"]["suites"]
     assert "head.repo.full_name == github.repository" in job["if"]
-    assert job["concurrency"]["cancel-in-progress"] is False
+    assert "github.ref" in job["concurrency"]["group"], "GitHub cancels a waiting job of the same group"
     assert [step.get("if") for step in job["steps"] if "sage-lab sweep" in step.get("run", "")] == [None, "always()"]
     assert "secrets.SAGE_CLUSTER_LAB" in str(job["steps"])
 
@@ -45,7 +45,10 @@ def test_nothing_is_overwritten_also_not_through_a_link(tmp_path):
     assert done.exit_code == 0
     assert (tmp_path / ".gitignore").read_text() == "mine\n/results/\n"
     assert not (tmp_path / "elsewhere").exists()
-    assert (done.output.count("kept "), done.output.count("wrote ")) == (1, len(render_project_files()) - 2)
+    assert (done.output.count("kept "), done.output.count("wrote ")) == (
+        1,
+        len([*render_project_files(), WORKBOOK_PATH]) - 2,
+    )
 
 
 def test_a_file_in_the_way_is_named(tmp_path):
