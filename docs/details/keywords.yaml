@@ -182,6 +182,7 @@ Serve Application: |
   answered: send each one several times within the limit of `stall at most`.
 
   An extra column is ignored with a warning. One that seems meant for the request, such as `wieght` or `method`, is refused.
+  In a file without `expect`, so is any other that does not begin with `note`.
 
   These files are looked up beside the application or the requests file first. CSV files may use commas, semicolons or tabs, in UTF-8 or UTF-16.
   Names and values are trimmed. Values are escaped for URLs, forms and JSON strings. A data row whose expected answer is empty is refused. All

@@ -135,10 +135,12 @@ class VerdictListener:
         """Report a Robot timeout as an infrastructure error if the lab was removed or starved of CPU.
 
         `SageLibrary.run_keyword` reclassifies other errors in the same way. Robot's own timeouts never reach that
-        method, so they are handled here.
+        method, and a suite's setup may fail just before the removal shows, so they are handled here.
         """
-        if result.failed and ROBOT_TIMEOUT_MESSAGE_PATTERN.fullmatch(result.message):
-            error = DeadlineError(result.message)
+        is_timeout = ROBOT_TIMEOUT_MESSAGE_PATTERN.fullmatch(result.message)
+        is_blamed = determine_test_outcome(result.status, result.message) is Outcome.FAILED
+        if is_blamed and (is_timeout or result.message.startswith(SETUP_FAILURE_PREFIX)):
+            error = (DeadlineError if is_timeout else AssertionError)(result.message)
             result.message = _format_robot_message(
                 reclassify_if_lab_failed(error, self._context, self._test_start_time)
             )

@@ -56,7 +56,8 @@ class FaultRow:
 def read_fault_table(path: Path, timeout_seconds: float) -> list[FaultRow]:
     """Return a table's rows, each with a name of its own. Raises ValueError with the first mistake of every row."""
     rows, problems = [], []
-    for table in require_rows(read_tables(path, is_fault_heading, is_fault_table)):
+    require_rows(tables := read_tables(path, is_fault_heading, is_fault_table))
+    for table in tables:
         indexes = index_columns(table)
         for number in table.rows:
             try:
