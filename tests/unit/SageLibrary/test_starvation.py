@@ -148,10 +148,20 @@ def test_a_polling_timeout_is_infra_under_starvation(monkeypatch, retried, suffi
     context.stall_monitor.seconds_lost_since.return_value = lost_seconds
     listener = VerdictListener(SimpleNamespace(context=context, warm=None))
     message = f"Keyword 'Job Should Run' failed after retrying {retried}. The last error was: 0 != 1{suffix}"
-    result = SimpleNamespace(failed=True, message=message)
+    result = SimpleNamespace(status="FAIL", message=message)
     listener.start_test(MagicMock(), result)
     listener._reclassify_timeout(result)
     assert result.message.startswith("InfraError") is is_infra
+
+
+@pytest.mark.parametrize("is_removed", [True, False])
+def test_a_failed_setup_is_infra_if_the_lab_was_being_removed(monkeypatch, is_removed):
+    monkeypatch.setattr("sage_harness.blame.is_lab_complete", lambda _: not is_removed)
+    context = MagicMock()
+    context.stall_monitor.seconds_lost_since.return_value = 0
+    result = SimpleNamespace(status="FAIL", message="Parent suite setup failed:\n'start cluster' failed")
+    VerdictListener(SimpleNamespace(context=context, warm=None))._reclassify_timeout(result)
+    assert result.message.startswith("InfraError") is is_removed
 
 
 @pytest.mark.parametrize(
