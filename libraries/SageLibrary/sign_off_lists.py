@@ -16,6 +16,7 @@ from sage_results.recording.requirements import Requirement
 
 REQUIREMENT_COLUMNS = ("requirement", "text", "test", "tag")
 KNOWN_FAILURE_COLUMNS = ("test", "ticket", "message")
+MIN_MESSAGE_BYTES = 12
 _COLUMN_BY_OTHER_NAME = {
     **dict.fromkeys(("tests", "test name", "test case", "test cases"), "test"),
     **dict.fromkeys(("tags", "labels"), "tag"),
@@ -75,6 +76,9 @@ def read_known_failures(name: str) -> list[KnownFailure]:
                 if not re.search(r"\w", cells[indexes[column]]):
                     raise ValueError(f"{table.locate(number, indexes[column])}: this row has no {column}; fill it in")
             test, ticket, words = (" ".join(cells[indexes[column]].split()) for column in KNOWN_FAILURE_COLUMNS)
+            if len(words.encode()) < MIN_MESSAGE_BYTES:
+                place = table.locate(number, indexes["message"])
+                raise ValueError(f"{place}: '{words}' would excuse other failures too; copy more of the message")
             known.append(KnownFailure(test, ticket, words, f"{table.name}, row {number}"))
     return known
 

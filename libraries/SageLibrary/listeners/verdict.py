@@ -22,6 +22,7 @@ from sage_results.recording.row_messages import SETUP_FAILURE_PREFIX
 from sage_results.recording.row_result import RowResult, write_rows
 from sage_results.recording.rows import FURTHER_FAILURE_HEADING, add_row_labels, format_row_label
 from sage_results.recording.verdict import (
+    SKIPPED_FAILURE_PATTERN,
     SUITE_MISTAKE_PATTERN,
     TEST_NOT_RUN_PATTERN,
     DeadlineError,
@@ -37,7 +38,6 @@ from SageLibrary.tags import CHECK_TAG, INJECTS_FAULT_TAG, OPERATION_TAG
 if TYPE_CHECKING:
     from sage_apps.session import ApplicationSession
 
-SKIPPED_FAILURE_PATTERN = re.compile(r"Failed test skipped using .*?\n\nOriginal failure:\n(.*)", re.DOTALL)
 ROBOT_TIMEOUT_MESSAGE_PATTERN = re.compile(
     r"(Setup failed:\s*)?"
     r"((Test|Keyword) timeout .* exceeded\.|Keyword '.*' failed after retrying for \d.*(\n.+)*)"

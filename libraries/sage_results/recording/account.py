@@ -68,9 +68,10 @@ class Scope:
         return {name for name, lines in lists.items() if lines}
 
     def with_lists(self, other: Scope) -> Scope:
-        """Return this scope with each list that ``other`` has in place of its own."""
+        """Return this scope with each list that ``other`` has in place of its own, and with its tests too."""
+        left_out = tuple(dict.fromkeys([*self.left_out, *other.left_out]))
         with_known = other if other.has_known_list else self
-        return replace(with_known, requirements=other.requirements or self.requirements, left_out=self.left_out)
+        return replace(with_known, requirements=other.requirements or self.requirements, left_out=left_out)
 
 
 NO_SCOPE = Scope()

@@ -21,6 +21,7 @@ from sage_results.recording.requirements import (
 from sage_results.recording.rows import get_row_cells, is_row_selected
 from sage_results.recording.verdict import (
     GREEN_OUTCOMES,
+    SKIPPED_FAILURE_PATTERN,
     STALE_LINE_PREFIX,
     AttemptResult,
     Outcome,
@@ -128,7 +129,11 @@ def _answer_gaps(results: dict[int, ResultT]) -> dict[int, ResultT]:
 
 
 def _is_gap(result: TestResult) -> bool:
-    return result.outcome is Outcome.SKIPPED or all(map(was_cut_short, result.attempts or [result]))
+    """Return whether a test was not run. One that failed and was then called skipped was run."""
+    attempts = result.attempts or [result]
+    if any(SKIPPED_FAILURE_PATTERN.match(attempt.message) for attempt in attempts):
+        return False
+    return result.outcome is Outcome.SKIPPED or all(map(was_cut_short, attempts))
 
 
 def _is_stale(

@@ -26,6 +26,8 @@ SUITE_MISTAKE_PATTERN = re.compile(
 """Matches the errors of a step that is written wrongly."""
 TEST_NOT_RUN_PATTERN = re.compile("Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-")
 """Matches the message of a test that never ran because the run was stopped. Robot counts such a test as failed."""
+SKIPPED_FAILURE_PATTERN = re.compile(r"Failed test skipped using .*?\n\nOriginal failure:\n(.*)", re.DOTALL)
+"""Matches the message of a failure that ``robot:skip-on-failure`` or --skiponfailure has made a skip."""
 STALE_LINE_PREFIX = "a known failure is gone"
 INTERRUPTED_MESSAGE = "Execution terminated by signal"
 """Robot's message for a test interrupted by Ctrl-C."""

@@ -15,6 +15,7 @@ from sage_results.recording.account import Account, Scope
 from sage_results.recording.accounting import REST_OF_RUN_NAME, add_entry, describe_missing_rest
 from sage_results.recording.judgement import judge, list_objections
 from sage_results.recording.metadata import (
+    BUILD_METADATA_KEY,
     MANAGERS_DIGEST_METADATA_KEY,
     MANAGERS_METADATA_KEY,
     RUN_METADATA_KEY,
@@ -70,6 +71,8 @@ def join_runs(runs: Sequence[FinishedRun], lists: Scope, *, is_whole: bool) -> t
     Unless they must be whole, the one run may be a shard. This uses up the results of ``runs``.
     """
     check_same_managers(runs)
+    if len(builds := {run.results.suite.metadata.get(BUILD_METADATA_KEY) for run in runs} - {None}) > 1:
+        raise click.UsageError(f"these runs tested the builds {', '.join(sorted(builds))}; name the runs of one build")
     scope = Scope.join([run.scope for run in runs]).with_lists(lists)
     for run in runs if scope.requirements and is_whole else ():
         if not run.records and MANAGERS_DIGEST_METADATA_KEY in run.results.suite.metadata:

@@ -34,7 +34,7 @@ def test_every_sheet_of_faults_is_read_and_no_other(tmp_path):
         Old=FAULTS,
         Choices=FAULTS,
         Requirements=[["requirement", "test"], ["R1", "gcs*"]],
-        Bugs=[["test", "ticket", "message", "Owner"], ["A", "BUG-7", "lost", "ops"]],
+        Bugs=[["test", "ticket", "message", "Owner"], ["A", "BUG-7", "worker-1 was lost", "ops"]],
     )
     book["Old"].sheet_state = "hidden"
     book["Workers"].add_data_validation(DataValidation(type="list", formula1="Choices!$A$2:$A$9", sqref="B2"))

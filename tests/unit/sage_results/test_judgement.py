@@ -16,6 +16,7 @@ from sage_results.report.finished_test import FinishedTest
 PASS, SKIP = ("PASS", ""), ("SKIP", "needs machines")
 BUG, OTHER = ("FAIL", "worker-1 was 'lost'"), ("FAIL", "the head was 'stopped'")
 INFRA, UNCLEAR = ("FAIL", "InfraError: worker-1 was 'lost'"), ("FAIL", "InconclusiveError: worker-1 was 'lost'")
+HIDDEN = ("SKIP", "Failed test skipped using 'wip' tag.\n\nOriginal failure:\ndenied != ok")
 CUT_SHORT = [("FAIL", "Execution terminated by signal"), ("FAIL", "Test execution stopped due to a fatal error.")]
 
 
@@ -75,6 +76,7 @@ def test_the_verdict_is_that_of_one_run_however_it_is_cut_up(seed):
         ([result("A", BUG, run="a"), result("A", PASS, run="b")], ("failed", "failed")),
         ([result("A", UNCLEAR, run="a"), result("A", PASS, run="b")], ("inconclusive", "not run")),
         ([result("A", SKIP, run="a"), result("A", SKIP, run="b"), result("B", PASS)], ("inconclusive", "not run")),
+        ([result("A", HIDDEN, run="a"), result("A", PASS, run="b")], ("inconclusive", "not run")),
         ([result("A", SKIP), result("A", PASS)], ("inconclusive", "not run")),
         ([result("A", PASS, row="raylet killed")], ("inconclusive", "not run")),
     ],

@@ -138,3 +138,18 @@ def test_a_dry_run_has_no_verdict(sage_test, tmp_path):
     assert run_module("robot", "--dryrun", "-d", "results", "own.robot", cwd=tmp_path).returncode == 0
     done = sage_test("verdict", "results")
     assert (done.returncode, "dry run" in done.stderr) == (2, True)
+
+
+def test_no_earlier_state_answers_for_todays(sage_test, tmp_path):
+    for name, build in (("results", "RC-1"), ("results/new", "RC-2")):
+        sage_test("run", "-d", name, "own.robot", STATE="running", ROBOT_OPTIONS=f"--metadata Build:{build}")
+    assert "builds RC-1, RC-2" in sage_test("verdict", "results", "results/new").stderr
+    assert "newer runs in results/new" in sage_test("verdict", "results").stderr
+    (tmp_path / "list.csv").write_text("requirement,tag\nR1,other\n")
+    verdict = ("verdict", "results/output.xml", "--requirement-list", "list.csv")
+    (tmp_path / "own.robot").write_text(f"{SUITE}Unrelated\n    No Operation\n")
+    assert sage_test(*verdict).returncode == 0
+    (tmp_path / "own.robot").write_text(f"{SUITE}Later\n    [Tags]    other\n    No Operation\n")
+    assert "Later: not in this run" in sage_test(*verdict).stdout
+    (tmp_path / "known.csv").write_text("test,ticket,message\nAnywhere,BUG-7,failed\n")
+    assert "would excuse other failures" in sage_test(*verdict, *KNOWN).stderr

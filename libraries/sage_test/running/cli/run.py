@@ -132,12 +132,12 @@ def rerun(directory: Path, times: int, variables: tuple[str, ...]) -> None:
     from sage_test.running.attempts import read_earlier_options, rerun_failed_tests
     from sage_test.running.robot_options import make_robot_options
     from sage_test.running.run import find_output_file
+    from sage_test.running.selection import list_sources
 
     prepare_output_directory(directory)
     if not is_output_complete(output_path := find_output_file(directory)):
         raise click.UsageError(f"the run in {directory} broke off, so it cannot be rerun; run its suites again")
-    root_suite = read_robot_output(output_path).suite
-    suites = [str(suite.source) for suite in ([root_suite] if root_suite.source else root_suite.suites)]
+    suites = list(map(str, list_sources(read_robot_output(output_path).suite)))
     options = [*read_earlier_options(directory), *make_robot_options(variable=variables)]
     for option, value in reversed(list(pairwise(options))):
         if option == "--pythonpath":
@@ -161,9 +161,10 @@ def merge(runs: tuple[Path, ...], outputdir: Path, **lists: str | None) -> None:
       sage-test run --shard 2/2 --outputdir results/2 robot      on another one
       sage-test merge results/1 results/2
     """
+    from sage_test.running.run import find_output_file
     from sage_test.running.shards import merge_runs
 
-    merge_runs(runs, outputdir, read_lists(**lists))
+    merge_runs(runs, outputdir, read_lists([*map(find_output_file, runs)], **lists))
     _print_verdict(outputdir)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Sequence
 from importlib import util
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -41,12 +42,16 @@ managers_option = click.option(
 )
 
 
-def read_lists(requirement_list: str | None, known_failures: str | None) -> Scope:
-    """Raises click.UsageError if a list cannot be read."""
+def read_lists(output_paths: Sequence[Path], requirement_list: str | None, known_failures: str | None) -> Scope:
+    """Read the lists for these finished runs. Today's requirements also mean the tests that their suites have gained.
+
+    Raises click.UsageError if a list cannot be read.
+    """
     from sage_results.recording.account import NO_SCOPE, Scope
 
     if not (requirement_list or known_failures):
         return NO_SCOPE
+    from sage_test.running.selection import list_present_tests
     from SageLibrary.sign_off_lists import read_known_failures, read_requirement_list
 
     try:
@@ -54,12 +59,13 @@ def read_lists(requirement_list: str | None, known_failures: str | None) -> Scop
         known = read_known_failures(known_failures) if known_failures else None
     except ValueError as error:
         raise click.UsageError(str(error)) from error
-    return Scope(tuple(requirements), tuple(known or ()), has_known_list=known is not None)
+    present = list_present_tests(output_paths) if requirements else ()
+    return Scope(tuple(requirements), tuple(known or ()), present, has_known_list=known is not None)
 
 
 def make_sign_off_options(requirement_list: str | None, known_failures: str | None, managers: str | None) -> list[str]:
     """Return robot's options for a sign-off. Raises click.UsageError for a list or managers that cannot be used."""
-    read_lists(requirement_list, known_failures)
+    read_lists([], requirement_list, known_failures)
     variables = {"REQUIREMENT_LIST": requirement_list, "KNOWN_FAILURES": known_failures}
     options = [word for name, value in variables.items() if value for word in ("--variable", f"{name}:{value}")]
     return options if managers is None else [*options, *_make_managers_options(managers)]
@@ -123,14 +129,11 @@ def verdict(
       sage-test verdict results/containers results/vms --requirement-list requirements.csv
     """
     from sage_results.report.junit import format_results_as_junit
-    from sage_results.report.outputs import OUTPUT_FILE_NAME
     from sage_results.report.sign_off import judge_runs, print_verdict
     from sage_results.report.summary import format_results_as_json, format_results_as_markdown
 
-    paths = {(path := run / OUTPUT_FILE_NAME if run.is_dir() else run).resolve(): path for run in runs}
-    if len(paths) < len(runs):
-        raise click.UsageError("a run is named twice; name each once")
-    judged = judge_runs(list(paths.values()), read_lists(requirement_list, known_failures))
+    paths = _find_outputs(runs)
+    judged = judge_runs(paths, read_lists(paths, requirement_list, known_failures))
     print_verdict(judged, has_details=details)
     if markdown:
         markdown.write_text(format_results_as_markdown(judged.tests, judged.title, judged.sign_off), encoding="utf-8")
@@ -139,3 +142,20 @@ def verdict(
     if junit:
         junit.write_text(format_results_as_junit(judged.tests, judged.title, judged.sign_off), encoding="utf-8")
     sys.exit(judged.exit_status)
+
+
+def _find_outputs(runs: Sequence[Path]) -> list[Path]:
+    """Return each run's output. Raises click.UsageError if a directory may stand for the newer runs in it."""
+    from sage_results.report.outputs import OUTPUT_FILE_NAME
+
+    paths = [run / OUTPUT_FILE_NAME if run.is_dir() else run for run in runs]
+    if len(named := {path.resolve() for path in paths}) < len(paths):
+        raise click.UsageError("a run is named twice; name each once")
+    for path in (path for run, path in zip(runs, paths, strict=True) if run.is_dir()):
+        own_time = path.stat().st_mtime if path.exists() else 0.0
+        inner = (one for one in sorted(path.parent.glob(f"[!.]*/{OUTPUT_FILE_NAME}")) if one.resolve() not in named)
+        if newer := [
+            str(one.parent) for one in inner if one.stat().st_mtime > own_time and not one.match("attempt-*/*")
+        ]:
+            raise click.UsageError(f"{path.parent} has newer runs in {', '.join(newer)}; name those, or else {path}")
+    return paths
