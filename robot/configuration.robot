@@ -8,7 +8,7 @@ Library          SageLibrary
 
 Test Timeout     1 minute
 
-Test Tags        config    configuration    quick
+Test Tags        config    configuration    quick    may-skip:managers
 
 
 *** Variables ***

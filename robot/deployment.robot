@@ -3,7 +3,7 @@ Documentation     A project and its dependencies reach every node; a node that f
 ...               The nodes have no internet: wheels are fetched once, by the controller.
 
 Library           Process
-Resource          ../resources/cluster.resource
+Resource          ../resources/scaling/steps.resource
 
 Suite Setup       Set Up The Lab For Deployment Tests
 Suite Teardown    Show The Timeline And Tear Down The Lab
@@ -295,6 +295,7 @@ The Project Is Deployed To A New Worker Before The Worker Joins
 *** Keywords ***
 Set Up The Lab For Deployment Tests
     [Documentation]    The wheels are downloaded, and no supervisor repairs anything during a test.
+    Skip If The Managers Are External Commands
     Bring The Lab Up Without A Supervisor    lean=True
     Fetch Wheels    isage>=0.3.2,<0.4    flit_core>=3.9,<4
     Save The Configuration

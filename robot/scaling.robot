@@ -22,18 +22,18 @@ Test Tags    scaling
 
 
 *** Variables ***
-${SPARE}          new-worker
-@{TEN WORKERS}
-...               worker-1
-...               worker-2
-...               worker-3
-...               worker-4
-...               worker-5
-...               worker-6
-...               worker-7
-...               worker-8
-...               worker-9
-...               worker-10
+${SPARE}                new-worker
+@{NINE MORE WORKERS}
+...                     worker-2
+...                     worker-3
+...                     worker-4
+...                     worker-5
+...                     worker-6
+...                     worker-7
+...                     worker-8
+...                     worker-9
+...                     worker-10
+@{TEN WORKERS}          worker-1    @{NINE MORE WORKERS}
 
 
 *** Test Cases ***
@@ -218,8 +218,8 @@ Scaling During Another Operation Requires The Wait Option
     [Setup]    Set Up A Test Of The Command Line
     Given Start Background Operation    scale    add    ${SPARE}
     And Background Operation Should Print    ${SPARE}: starting
-    Then Run Keyword And Expect Error    *busy*add worker ${SPARE}*    Scale The Cluster    remove    worker-2
-    When Start Background Operation    --wait\=900    scale    remove    ${SPARE}
+    Then A Removal Should Be Refused While The Cluster Is Busy    worker-2    add worker ${SPARE}
+    When Start A Removal That Waits For Its Turn    ${SPARE}
     And Background Operation Should Print    waiting for 'add worker ${SPARE}'
     And Background Operation Should End
     Then The Operation Should Succeed
@@ -243,7 +243,7 @@ Cluster Grows From One Worker To Ten In A Single Command
     [Tags]    ten-workers    slow    alone
     [Setup]    Ensure Only The Given Workers Are Running    worker-1
     Given Skip Unless The Lab Has Enough Workers    10
-    When Scale The Cluster    add    @{TEN WORKERS}[1:]
+    When Scale The Cluster    add    @{NINE MORE WORKERS}
     Then The Operation Should Succeed
     And The Configured Workers Should Be    @{TEN WORKERS}
     And Live Ray Nodes Should Be    head    @{TEN WORKERS}
@@ -269,11 +269,11 @@ Job Survives The Removal Of Nine Of Ten Workers
     [Tags]    ten-workers    slow    alone
     [Setup]    Ensure Only The Given Workers Are Running    @{TEN WORKERS}
     Given Start Driver Script    rounds_until_told.py
-    When Scale The Cluster    remove    @{TEN WORKERS}[1:]
+    When Scale The Cluster    remove    @{NINE MORE WORKERS}
     Then The Operation Should Succeed
     And The Configured Workers Should Be    worker-1
     And Live Ray Nodes Should Be    head    worker-1
-    And Node Should Be Clean    @{TEN WORKERS}[1:]
+    And Node Should Be Clean    @{NINE MORE WORKERS}
     And Driver Script Should Finish Correctly
 
 

@@ -14,7 +14,7 @@ ruff format --check .
 lint-imports --verbose | tail -n 4
 shellcheck --severity=warning scripts/*.sh scripts/*/*.sh provision/*/*.sh provision/*/*/*.sh .ci/run
 shellcheck scripts/wheel.sh libraries/sage_cluster/provisioning/environments/node.sh libraries/sage_cluster/nodes/container*.sh \
-    libraries/sage_cluster/deployment/git_guard/git
+    libraries/sage_cluster/deployment/git_guard/git libraries/sage_harness/managers/sage/ssh.sh
 vermin --quiet --no-tips --violations --target=3.9- libraries/*/on_node libraries/*/*/on_node libraries/sage_cli/node_call/server.py
 vermin --quiet --no-tips --violations --target=3.6- libraries/sage_cli/node_call/loader.py
 robocop format --check --diff robot resources tests/images tests/conda

@@ -396,6 +396,8 @@ sage-test init: |
   | `robot.toml`, `.vscode/extensions.json` | settings for RobotCode |
   | `.gitignore` | ignores results and Vagrant's state |
 
+  A checkout of SAGE gets [a job for its managers](sage.md#test-each-pull-request) instead.
+
   Of several applications, a manifest comes first, then a Serve config, a service's script and a job's script. `--application` names another.
 
   Other standard resource files are imported as in `Resource    ${SAGE_RESOURCES}/ssh.resource`.
@@ -590,20 +592,37 @@ sage-test compare: |
   | key | default | meaning |
   |---|---|---|
   | `about` | required | a description |
-  | `commands` | required | `start` and `stop`; optionally `restart` (by default both in turn), `add`, `remove`, `start head`, `stop head`, `start workers`, `stop workers`, `restart workers`. Tests that need a missing command need the tag `may-skip:managers`. `prepare` runs once before them, and its failure is `infra` |
+  | `commands` | required | `start` and `stop`, and any of the others below. Tests that need a missing command need the tag `may-skip:managers` |
   | `files` | none | files that the commands read |
   | `timeout` | 150 | seconds allowed for a command |
   | `settle_timeout` | 10 | seconds allowed afterwards for the nodes to reach the expected state |
   | `ignores` | none | configuration keys that the manager does not support: a test that checks or changes them needs the tag `may-skip:managers` |
 
-  Commands and files are Jinja templates. Values are shell-quoted in commands, and inserted verbatim in files.
+  | command | must |
+  |---|---|
+  | `start`, `stop`, `restart` | act on the cluster; `restart` is by default the other two in turn |
+  | `start head`, `stop head`, `restart head`, `start workers`, `stop workers`, `restart workers`, `add`, `remove` | act on `nodes` |
+  | `deploy` | send the project `deploy.project` to the workers |
+  | `run` | run `command` on the node, at `port`, and fail if it fails or takes over `seconds` |
+  | `status` | print the running nodes. Every check of a node's state compares them with the nodes |
+  | `list workers` | print the manager's own list, as `host:port`. Checks of the configured workers then read it |
+  | `add to list` | add the node to that list, and start nothing |
+  | `identify` | print the manager's version for the report; it gets only `cwd` and `results` |
+  | `prepare` | install the manager. It runs once in each suite, and its failure is `infra` |
+  | `finish` | print a note for the report, at the end of each suite |
+
+  Each command's whole output is kept in `manager-output/` of the results, with a link in `log.html`.
+
+  Commands and files are Jinja templates. Values are shell-quoted in commands, and inserted verbatim in files, unless you add `| quote`.
   `{{ head.num_cpus | option("--num-cpus") }}` expands to the option and its quoted value, or to nothing if the value is unset.
 
   | placeholder | value |
   |---|---|
   | `head.…`, `worker.…`, `ssh.…`, `remote.…` | the lab's [configuration](configuration.md) |
   | `workers` | the workers that should be in the cluster after the command |
+  | `listed` | the workers that were configured before the command |
   | `nodes` | the nodes that the command applies to |
+  | `results` | the directory `manager-output/` |
   | `config` | the path of the configuration file |
   | `cwd` | the directory in which the run was started |
 
@@ -638,7 +657,7 @@ sage-test compare: |
   The types are in `sage_cluster.model` and the errors in `sage_cluster.errors`. Three attributes are optional, and tests that need a missing
   one need the tag `may-skip:managers`: `supervision` (`is_running()`, `states()`), `operations` (`journal.last(count)`) and `deployment` (`deploy`, `rollback`).
 
-  `robot/connection.robot`, `robot/command-line.robot` and part of `robot/recovery.robot` always test `sage_cluster` itself.
+  Steps that can test only `sage_cluster`, such as those of its command line and its SSH connections, are a gap for other managers.
 
 sage-test defects: |
   Only `caught` gives exit status 0. The defects show that particular tests can fail, not that the suites find every defect.

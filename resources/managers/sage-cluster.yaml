@@ -7,6 +7,7 @@ commands:
   remove: sage-cluster --config {{ config }} scale remove --yes {{ nodes }}
   start head: sage-cluster --config {{ config }} head start
   stop head: sage-cluster --config {{ config }} head stop
+  restart head: sage-cluster --config {{ config }} head restart
   start workers: sage-cluster --config {{ config }} worker start {{ nodes }}
   stop workers: sage-cluster --config {{ config }} worker stop {{ nodes }}
   restart workers: sage-cluster --config {{ config }} worker restart {{ nodes }}

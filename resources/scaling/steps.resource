@@ -65,3 +65,13 @@ The Shared Data Should Still Be Readable On Node
     [Documentation]    Fails unless the linked directory has kept its permissions. Then removes the directory.
     [Arguments]    ${node}
     Run On Node    ${node}    test $(stat -c %a ~/shared) = 755 && rmdir ~/shared    user=sage
+
+A Removal Should Be Refused While The Cluster Is Busy
+    [Documentation]    Fails unless the worker's removal is refused with the name of the running operation.
+    [Arguments]    ${worker}    ${operation}
+    Run Keyword And Expect Error    *busy*${operation}*    Scale The Cluster    remove    ${worker}
+
+Start A Removal That Waits For Its Turn
+    [Documentation]    Removes the worker in the background, with the option --wait.
+    [Arguments]    ${worker}
+    Start Background Operation    --wait\=900    scale    remove    ${worker}

@@ -14,7 +14,7 @@ import yaml
 from sage_cluster import ConfigManager, NodeState
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.supervision.health import FAILURE_CONFIRMATION_SECONDS, Health, RepairAction
-from sage_harness.managers.by_command import ManagerDefinition
+from sage_harness.managers.definition import ManagerDefinition
 from sage_lab.faults import catalogue
 from sage_lab.inventory import Inventory, InventoryMachine
 from sage_lab.provider_names import PROVIDER_CLASS_PATHS

@@ -12,7 +12,9 @@ from sage_cluster.cli.config import is_known_key, make_unknown_key_error
 from sage_cluster.config.document import parse_value
 from sage_cluster.errors import ConfigError
 from sage_harness.gaps import MANAGERS_GAP, GapError
+from sage_harness.managers.by_command import CommandBasedManager
 from sage_harness.managers.choice import get_selected_manager
+from sage_harness.not_checked import record_not_checked
 from sage_harness.redaction import redact, register_secret
 from sage_harness.settings.patience import SCALED_CONFIG_KEYS
 from sage_harness.steps.members import configure_workers, list_configured_workers
@@ -98,6 +100,9 @@ class ConfigurationKeywords(Component):
 
         | Add Worker To The Configuration | new-worker |
         """
+        if isinstance(self.context.cluster, CommandBasedManager):
+            self.context.cluster.add_to_list(str(worker))
+            return
         config = self.context.cluster.config
         if not config.add_worker_ssh_host(str(worker), 22):
             raise AssertionError(f"{worker} was in the configuration already, should be new")
@@ -121,6 +126,8 @@ class ConfigurationKeywords(Component):
 
         | The Configured Workers Should Be | worker-1 | worker-2 |
         """
+        if isinstance(self.context.cluster, CommandBasedManager) and not self.context.cluster.has_own_list:
+            record_not_checked("the managers' own list of workers, because they have no command for it")
         actual = self.get_configured_workers()
         if actual != list(workers):
             raise AssertionError(

@@ -11,7 +11,13 @@ from robot.api.deco import keyword
 from sage_cluster import NodeState
 from sage_harness.blame import make_operation_error
 from sage_harness.gaps import DASHBOARD_GAP, MANAGERS_GAP, GapError
-from sage_harness.steps.health import await_all_nodes_in_state, await_node_state, query_node_state, query_status
+from sage_harness.steps.health import (
+    await_all_nodes_in_state,
+    await_node_state,
+    confirm_with_own_status,
+    query_node_state,
+    query_status,
+)
 from sage_harness.vocabulary.node_name import NodeName
 from sage_harness.waiting import (
     NO_WAIT,
@@ -200,6 +206,7 @@ class ExpectationKeywords(Component):
             raise choose_error_type(within)(
                 f"the active workers were {format_for_message(active_workers)}, should be {format_for_message(names)}"
             )
+        confirm_with_own_status(self.context)
 
     @keyword
     def get_ray_session(self) -> str:

@@ -33,6 +33,7 @@ from sage_results.recording.run import RECORDINGS_FILE_NAME, RecordedTest, Run
 from sage_results.recording.text import to_xml_characters
 from sage_results.recording.verdict import Outcome, determine_test_outcome
 from sage_results.report.baseline import get_run_directory
+from sage_results.report.manager_output import remove_manager_output
 from sage_results.report.merged import (
     add_attempt,
     add_robot_results,
@@ -88,6 +89,8 @@ class RunRecorder:
         self._is_part = get_run_directory(directory) != directory or SHARD_METADATA_KEY in root.metadata
         self.earlier_run = read_earlier_run(earlier_directory, directory) if earlier_directory else None
         _remove_report(directory)
+        if not self.earlier_run:
+            remove_manager_output(directory)
         if _find_parallel_run(directory):  # pabot leaves the values of all variables here, and CI uploads them
             for path in directory.glob("*_argfile.txt"):
                 path.unlink()

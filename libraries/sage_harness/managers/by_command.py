@@ -1,16 +1,12 @@
 """A cluster manager that runs external commands, such as `ray up` or a script. A YAML file lists the commands.
 
-After each command, its exit status and the state of the nodes are checked. The node states are queried with
-`sage_cluster`. It reads each node's process table, so it sees Ray no matter which tool started it.
+After each command, its exit status and the state of the nodes are checked. `sage_cluster` only observes the nodes, by
+their process tables, and cleans up. Whatever the file has no command for is a gap.
 """
 
 from __future__ import annotations
 
-import os
-import shlex
-import signal
-import subprocess
-import sys
+import fcntl
 import time
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
@@ -19,76 +15,27 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Literal, NoReturn
 
-from jinja2 import Environment, StrictUndefined, TemplateError
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from robot.api import logger
 
 from sage_cli.waiting import Deadline, wait_while
 from sage_cluster import ClusterManager, ConfigManager, NodeResult, NodeState, OperationResult
 from sage_cluster.config.workers import parse_workers
 from sage_cluster.progress import ProgressCallback
 from sage_harness.gaps import MANAGERS_GAP, GapError
-from sage_harness.waiting import POLL_SECONDS, scale_seconds
-from sage_lab.errors import YamlFileError
-from sage_lab.yaml_file import read_yaml
+from sage_harness.managers.commands import CommandEnd, CommandRunner
+from sage_harness.managers.definition import OperationName
+from sage_harness.waiting import POLL_SECONDS, format_for_message, scale_seconds
 from sage_results.recording.verdict import InfraError
+from sage_results.report.manager_output import NOTES_FILE_NAME
 
-OperationName = Literal[
-    "start", "stop", "restart", "add", "remove", "start head", "stop head", "start workers", "stop workers",
-    "restart workers", "prepare",
-]  # fmt: skip
-REQUIRED_OPERATIONS: tuple[OperationName, ...] = ("start", "stop")
-MAX_ERROR_OUTPUT_LINES = 6
-"""The number of output lines to include in the error message when a command fails."""
+_STATES_WITHOUT_RAY = (NodeState.STOPPED, NodeState.UNREACHABLE)
 
 
-class ManagersError(AssertionError):
-    """Raised when the module or YAML file that defines the cluster manager under test is missing or incomplete."""
+class _Part(SimpleNamespace):
+    """A part of a manager, such as its head. A method that it lacks is a gap."""
 
-
-class ManagerDefinition(BaseModel):
-    """The schema of a YAML file that defines a cluster manager through shell commands.
-
-    ``files`` holds templates of the files that the commands read. If ``commands`` has no ``restart`` entry, a restart
-    runs ``stop`` and then ``start``. A ``prepare`` entry runs once, before the first operation.
-
-    ``timeout`` is a command's time limit in seconds. ``settle_timeout`` is how many seconds to wait, after a command
-    succeeds, for the nodes to reach the expected state. ``ignores`` lists the configuration keys that this manager does
-    not support.
-    """
-
-    model_config = ConfigDict(extra="forbid", frozen=True)
-
-    about: str
-    commands: dict[OperationName, str]
-    files: dict[str, str] = Field(default_factory=dict)
-    ignores: tuple[str, ...] = ()
-    timeout: float = Field(default=150.0, gt=0)
-    settle_timeout: float = Field(default=10.0, ge=0)
-
-    @classmethod
-    def read(cls, path: Path) -> ManagerDefinition:
-        """Load and validate a YAML file that defines a cluster manager.
-
-        Raises ManagersError if the file is unreadable or invalid. The message says where the problem is and what was
-        expected.
-        """
-        try:
-            definition = cls.model_validate(read_yaml(path)[1])
-        except OSError as error:
-            raise ManagersError(f"the managers {path} cannot be read: {error.strerror}") from error
-        except YamlFileError as error:
-            raise ManagersError(str(error)) from error
-        except ValidationError as error:
-            problems = "; ".join(f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors())
-            raise ManagersError(f"{path}: {problems}; see docs/commands.md#a-file-of-commands") from error
-        if missing_operations := [
-            operation_name for operation_name in REQUIRED_OPERATIONS if operation_name not in definition.commands
-        ]:
-            raise ManagersError(f"{path}: commands has no {' and no '.join(missing_operations)}")
-        definition.commands.setdefault(
-            "restart", "\n".join([definition.commands["stop"], definition.commands["start"]])
-        )
-        return definition
+    def __getattr__(self, name: str) -> NoReturn:
+        raise GapError(f"managers that are commands have no '{name}'", MANAGERS_GAP)
 
 
 class CommandBasedManager:
@@ -100,26 +47,28 @@ class CommandBasedManager:
 
     def __init__(self, path: Path, config: ConfigManager, report: ProgressCallback) -> None:
         self.config = config
-        self._definition_path = path
-        self._definition = ManagerDefinition.read(path)
+        self._runner = CommandRunner(path, config.path.parent / "managers")
+        self._definition_path, self._definition = path, self._runner.definition
         self._builtin_manager = ClusterManager(config, report=report)
-        self.status_cluster, self.close = self._builtin_manager.status_cluster, self._builtin_manager.close
-        self._working_directory = config.path.parent / "managers"
-        self._is_prepared = "prepare" not in self._definition.commands
+        self.status_cluster = self._builtin_manager.status_cluster
+        self._is_prepared = False
+        self._workers_being_added: list[str] = []
+        self._confirmed_states: dict[str, tuple[NodeState, str]] = {}
         head, workers = self._builtin_manager.head, self._builtin_manager.workers
-        self.head = SimpleNamespace(
+        self.deployment = _Part(deploy=self._deploy)
+        self.head = _Part(
             start=lambda: self._run_operation("start head", [self._head_host], NodeState.RUNNING),
             stop=lambda: self._run_operation("stop head", [self._head_host], NodeState.STOPPED),
-            restart=self._skip_head_restart,
+            restart=lambda: self._run_operation("restart head", [self._head_host], NodeState.RUNNING),
             token=head.token,
             dashboard=head.dashboard,
             client_environ=head.client_environ,
         )
-        self.workers = SimpleNamespace(
+        self.workers = _Part(
             start_workers=partial(self._run_worker_operation, "start workers", NodeState.RUNNING),
             stop_workers=partial(self._run_worker_operation, "stop workers", NodeState.STOPPED),
             restart_workers=partial(self._run_worker_operation, "restart workers", NodeState.RUNNING),
-            execute_remote_command=workers.execute_remote_command,
+            execute_remote_command=self._execute_remote_command,
             simulate_failure=workers.simulate_failure,
             list_workers=workers.list_workers,
         )
@@ -150,25 +99,84 @@ class CommandBasedManager:
     def scale_cluster(self, action: Literal["add", "remove"], address: str) -> OperationResult:
         """Run the command that adds or removes workers.
 
-        The configuration is updated only for the workers on which the command succeeded.
+        The configuration then follows the managers' own list. Without one, it follows the nodes' states.
         """
         self._skip_unless_defined(action)
         self._prepare_once()
         workers = [(worker.host, worker.port) for worker in parse_workers(address)]
-        newly_configured_workers = [
-            worker for worker in workers if action == "add" and self.config.add_worker_ssh_host(*worker)
-        ]
-        expected_state = NodeState.RUNNING if action == "add" else NodeState.STOPPED
-        result = self._run_operation(action, [host for host, _ in workers], expected_state)
+        added = [worker for worker in workers if action == "add" and self.config.add_worker_ssh_host(*worker)]
+        self._workers_being_added = [host for host, _ in added]
+        try:
+            expected_state = NodeState.RUNNING if action == "add" else NodeState.STOPPED
+            result = self._run_operation(action, [host for host, _ in workers], expected_state)
+        finally:
+            self._workers_being_added = []
         failed_hosts = {node.name for node in result.failed}
-        workers_to_drop_from_config = (
-            [endpoint for endpoint in newly_configured_workers if endpoint[0] in failed_hosts]
-            if action == "add"
-            else [endpoint for endpoint in workers if endpoint[0] not in failed_hosts]
-        )
-        for worker in workers_to_drop_from_config:
-            self.config.remove_worker_ssh_host(*worker)
+        for host, port in added if action == "add" else workers:
+            if (host in failed_hosts) == (action == "add"):
+                self.config.remove_worker_ssh_host(host, port)
+        if self.has_own_list:
+            self._follow_own_list()
         return result
+
+    def add_to_list(self, host: str) -> None:
+        """Have the managers add a worker to their own list, and start nothing. Raises AssertionError."""
+        self._skip_unless_defined("list workers")
+        if error := self._run_defined("add to list", [host]).error:
+            raise AssertionError(error)
+        self._follow_own_list()
+
+    @property
+    def has_own_list(self) -> bool:
+        return "list workers" in self._definition.commands
+
+    def check_own_status(self) -> None:
+        """Raise AssertionError if the managers' status contradicts the nodes, and GapError if they have none."""
+        self._skip_unless_defined("status")
+        names = [self._head_host, *self._list_worker_hosts()]
+        if (before := self._query_states(names)) == self._confirmed_states:
+            return
+        if before[self._head_host][0] is NodeState.UNREACHABLE:
+            raise GapError("the managers' own status, because the head does not answer", MANAGERS_GAP)
+        running, after = self._ask("status"), self._query_states(names)
+        for name, (state, _) in before.items():
+            is_wrong = state in _STATES_WITHOUT_RAY if name in running else state is NodeState.RUNNING
+            if is_wrong and after[name] == before[name]:
+                raise AssertionError(
+                    f"the managers' status had {format_for_message(running)} running, but {name} was {state}"
+                )
+        self._confirmed_states = before if before == after else {}
+
+    def close(self) -> None:
+        """Run the command ``finish``, whose answer the run's page shows, and close the connections."""
+        try:
+            if self._is_prepared and "finish" in self._definition.commands:
+                self._runner.results.mkdir(parents=True, exist_ok=True)
+                with (self._runner.results / NOTES_FILE_NAME).open("a", encoding="utf-8") as notes:
+                    fcntl.flock(notes, fcntl.LOCK_EX)  # the processes of a run share the directory
+                    end = self._run_command("finish", [])
+                    notes.truncate(0)
+                    notes.write(end.answer)
+                if end.error:
+                    logger.warn(end.error)
+        finally:
+            self._builtin_manager.close()
+
+    def _follow_own_list(self) -> None:
+        listed = [(worker.host, worker.port) for worker in parse_workers(",".join(self._ask("list workers")))]
+        for worker in self.config.get_workers_ssh_hosts():
+            self.config.remove_worker_ssh_host(*worker)
+        for worker in listed:
+            self.config.add_worker_ssh_host(*worker)
+
+    def _deploy(self, names: Sequence[str] | None = None, *, dry_run: bool = False) -> OperationResult:
+        if names or dry_run:
+            raise GapError("managers that are commands deploy only to all nodes, and make no plan", MANAGERS_GAP)
+        start_time, end = time.monotonic(), self._run_defined("deploy", self._list_worker_hosts())
+        return replace(_make_result("deploy", end), elapsed=time.monotonic() - start_time)
+
+    def _execute_remote_command(self, host: str, port: int, command: str, timeout: float) -> bool:
+        return not self._run_defined("run", [host], port=port, command=command, seconds=timeout).error
 
     def ignores_config_key(self, key: str) -> bool:
         """Return whether this cluster manager ignores the given configuration key."""
@@ -195,7 +203,7 @@ class CommandBasedManager:
         self._prepare_once()
         states_before = self._query_states(node_names)
         start_time = time.monotonic()
-        outcome = self._run_command(operation_name, node_names)
+        outcome = _make_result(operation_name, self._run_command(operation_name, node_names))
         states_after: dict[str, tuple[NodeState, str]] = {}
 
         def is_any_node_in_wrong_state() -> bool:
@@ -224,14 +232,10 @@ class CommandBasedManager:
 
     def _prepare_once(self) -> None:
         """Run the ``prepare`` command. Raises InfraError if it fails, because that is no fault of the manager."""
-        if not self._is_prepared and (error_message := self._run_command("prepare", []).error):
+        is_due = not self._is_prepared and "prepare" in self._definition.commands
+        if is_due and (error_message := self._run_command("prepare", []).error):
             raise InfraError(f"{self._definition_path}: {error_message}")
         self._is_prepared = True
-
-    def _skip_head_restart(self) -> NoReturn:
-        raise GapError(
-            f"the managers {self._definition_path.stem} have no command for restarting the head", MANAGERS_GAP
-        )
 
     def _skip_unless_defined(self, operation_name: OperationName) -> None:
         if operation_name not in self._definition.commands:
@@ -244,85 +248,30 @@ class CommandBasedManager:
         states = {node.name: (node.state, node.node_id) for node in self._builtin_manager.status_cluster().nodes}
         return {name: states.get(name, (NodeState.STOPPED, "")) for name in node_names}
 
-    def _run_command(self, operation_name: OperationName, node_names: Sequence[str]) -> OperationResult:
-        """Run the shell command for an operation such as "start" or "stop".
-
-        Return a result without nodes. On failure, its error ends with the last lines of output.
-        """
-        command = self._prepare_command(operation_name, node_names)
-        output_path, timed_out = self._working_directory / "output.txt", False
-        with output_path.open("wb") as file:
-            process = subprocess.Popen(
-                ["bash", "-euo", "pipefail", "-c", command],
-                cwd=self._working_directory,
-                env={**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"},
-                stdin=subprocess.DEVNULL,
-                stdout=file,
-                stderr=file,
-                process_group=0,
-            )
-            try:
-                exit_description = f"ended with status {process.wait(scale_seconds(self._definition.timeout))}"
-            except subprocess.TimeoutExpired as error:
-                exit_description, timed_out = f"did not end within {error.timeout:g} s", True
-            finally:  # also if the test is aborted first
-                if process.returncode is None:
-                    os.killpg(process.pid, signal.SIGKILL)
-                    process.wait()
-        if process.returncode == 0:
-            return OperationResult(operation_name)
-        lines = output_path.read_text(encoding="utf-8", errors="replace").splitlines()
-        message = "\n".join(
-            [
-                f"the command for '{operation_name}' {exit_description}; its last output:",
-                *lines[-MAX_ERROR_OUTPUT_LINES:],
-            ]
-        )
-        return OperationResult(operation_name, error=message, error_kind="timeout" if timed_out else "")
-
-    def _prepare_command(self, operation_name: OperationName, node_names: Sequence[str]) -> str:
-        """Write the input files for an operation's shell command, and return the command.
-
-        Both the files and the command are rendered from templates, using the current configuration.
-        """
-        worker_hosts_after_operation = [
-            host
-            for host, _ in self.config.get_workers_ssh_hosts()
-            if operation_name != "remove" or host not in node_names
-        ]
-        template_variables = {
+    def _run_command(self, name: OperationName, nodes: Sequence[str], **values: object) -> CommandEnd:
+        listed = self._list_worker_hosts()
+        values = {
             **self.config.load().model_dump(),
             "config": self.config.path,
-            "cwd": Path.cwd(),
-            "workers": worker_hosts_after_operation,
-            "nodes": node_names,
+            "workers": [host for host in listed if name != "remove" or host not in nodes],
+            "listed": [host for host in listed if host not in self._workers_being_added],
+            "nodes": nodes,
+            **values,
         }
-        self._working_directory.mkdir(exist_ok=True)
-        try:
-            for name, text in self._definition.files.items():
-                (self._working_directory / name).parent.mkdir(parents=True, exist_ok=True)
-                (self._working_directory / name).write_text(
-                    JINJA_ENV_FOR_FILES.from_string(text).render(template_variables), encoding="utf-8"
-                )
-            return JINJA_ENV_FOR_COMMANDS.from_string(self._definition.commands[operation_name]).render(
-                template_variables
-            )
-        except TemplateError as error:
-            raise ManagersError(
-                f"{self._definition_path}: {error}; docs/commands.md#a-file-of-commands lists the placeholders"
-            ) from error
+        # New files would replace the list that the managers have just changed.
+        return self._runner.run(name, values, writes_files=name != "list workers")
+
+    def _run_defined(self, name: OperationName, nodes: Sequence[str] = (), **values: object) -> CommandEnd:
+        self._skip_unless_defined(name)
+        self._prepare_once()
+        return self._run_command(name, nodes, **values)
+
+    def _ask(self, name: OperationName) -> list[str]:
+        """Return the words of a command's answer. Raises AssertionError if it fails."""
+        if (end := self._run_defined(name)).error:
+            raise AssertionError(end.error)
+        return end.answer.split()
 
 
-def _format_option(value: object, name: str) -> str:
-    """Format a shell-quoted ``name=value`` option. Return an empty string if the value is None."""
-    return "" if value is None else f"{name}={shlex.quote(str(value))}"
-
-
-def _quote_for_shell(value: object) -> str:
-    arguments = value if isinstance(value, list | tuple) else [value]
-    return " ".join(shlex.quote(str(argument)) for argument in arguments if argument is not None)
-
-
-JINJA_ENV_FOR_FILES = Environment(undefined=StrictUndefined, autoescape=False, keep_trailing_newline=True)  # noqa: S701 - not HTML
-JINJA_ENV_FOR_FILES.filters["option"] = _format_option
-JINJA_ENV_FOR_COMMANDS = Environment(undefined=StrictUndefined, autoescape=False, finalize=_quote_for_shell)  # noqa: S701 - quoted for a shell
+def _make_result(name: str, end: CommandEnd) -> OperationResult:
+    return OperationResult(name, error=end.error, error_kind="timeout" if end.timed_out else "")

@@ -14,7 +14,9 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.progress import ProgressCallback
-from sage_harness.managers.by_command import CommandBasedManager, ManagersError
+from sage_harness.gaps import MANAGERS_GAP, GapError
+from sage_harness.managers.by_command import CommandBasedManager
+from sage_harness.managers.definition import ManagersError
 
 DEFAULT_MANAGER_MODULE = "sage_cluster"
 YAML_SUFFIXES = (".yaml", ".yml")
@@ -54,13 +56,21 @@ def get_selected_manager() -> str:
     return str(robot_variable_value or os.environ.get("SAGE_MANAGERS") or DEFAULT_MANAGER_MODULE)
 
 
+def require_own_managers(part: str) -> None:
+    """Raise GapError before a step that tests a part of sage_cluster, unless those are the managers under test."""
+    if (name := get_selected_manager()) != DEFAULT_MANAGER_MODULE:
+        raise GapError(f"this step tests sage-cluster's {part}, and not the managers {name}", MANAGERS_GAP)
+
+
 def create_config_manager(config_path: Path) -> ConfigManager:
     """Create the ConfigManager of the implementation under test.
 
-    Raises ManagersError if the implementation lacks a required class or method.
+    Raises ManagersError if the implementation lacks a required class or method, and GapError for a file of commands.
     """
     if get_selected_manager().endswith(YAML_SUFFIXES):
-        return ConfigManager(config_path)
+        raise GapError(
+            f"the managers {Path(get_selected_manager()).stem} are commands, without a ConfigManager", MANAGERS_GAP
+        )
     manager: ConfigManager = _import_manager_class("ConfigManager")(config_path)
     _require_methods(manager, "ConfigManager", REQUIRED_CONFIG_MANAGER_ATTRS)
     return manager

@@ -13,6 +13,7 @@ from robot.api import logger
 
 from sage_cluster import OperationResult
 from sage_harness.context import Context
+from sage_harness.managers.choice import require_own_managers
 from sage_harness.redaction import redact
 from sage_harness.steps.commands import parse_operation_result
 from sage_harness.steps.operations import store_result
@@ -96,6 +97,7 @@ class BackgroundOperations:
 
     def start(self, *args: str) -> None:
         """Start ``sage-cluster`` in the background with the given arguments and the lab's configuration file."""
+        require_own_managers("command line")
         directory = self._context.get_results_directory() / "operations"
         directory.mkdir(parents=True, exist_ok=True)
         file_stem = f"{len(list(directory.glob('*.json'))) + 1:03d}-{args[0]}"

@@ -16,6 +16,7 @@ from robot.api import logger
 from sage_cluster import NodeResult, OperationResult
 from sage_cluster.cli import main
 from sage_harness.context import Context
+from sage_harness.managers.choice import require_own_managers
 
 COMMANDS_WITH_ERRORS_ON_STDOUT = {"status", "wait", "setup-ssh", "ssh"}
 """Commands that may exit with a non-zero status and explain the reason on standard output instead of standard error."""
@@ -40,6 +41,7 @@ def run_cli_command(context: Context, command: str, config_path: Path | None = N
 
     ``config_path`` defaults to the lab's configuration file. Raises AssertionError if the command crashes.
     """
+    require_own_managers("command line")
     config_path = (config_path or context.lab.config_path).absolute()
     # Use a symlink, to check that it selects the same cluster as the configuration file itself. It stays near that
     # file, because an upload of the results would follow it to a lab's secrets.

@@ -12,6 +12,9 @@ from sage_cluster import ClusterStatus, NodeState
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_harness.blame import has_timed_out
 from sage_harness.context import Context
+from sage_harness.gaps import GapError
+from sage_harness.managers.by_command import CommandBasedManager
+from sage_harness.not_checked import record_not_checked
 from sage_harness.waiting import (
     POLL_SECONDS,
     choose_error_type,
@@ -43,6 +46,15 @@ def query_status(context: Context) -> ClusterStatus:
     return status
 
 
+def confirm_with_own_status(context: Context) -> None:
+    """Have managers that are commands confirm the states that a check has just seen, since we only observe for them."""
+    if isinstance(context.cluster, CommandBasedManager):
+        try:
+            context.cluster.check_own_status()
+        except GapError:
+            record_not_checked("the managers' own status, which they could not be asked for")
+
+
 def query_node_state(context: Context, node: str) -> str:
     """Query the cluster status, and return the state of one node."""
     return query_status(context).node(node).state.value
@@ -54,6 +66,7 @@ def await_node_state(context: Context, node: str, state: NodeState, timeout: tim
     wait_for_value(
         f"the state of {node}", lambda: query_node_state(context, node), state.value, timeout, retry_on=(KeyError,)
     )
+    confirm_with_own_status(context)
 
 
 def await_all_nodes_in_state(context: Context, state: NodeState, timeout: timedelta) -> None:
@@ -65,6 +78,7 @@ def await_all_nodes_in_state(context: Context, state: NodeState, timeout: timede
         timeout,
         state.value,
     )
+    confirm_with_own_status(context)
 
 
 def read_states_from_supervisor(context: Context) -> dict[str, str]:

@@ -7,6 +7,7 @@ from datetime import timedelta
 
 from sage_harness.context import Context
 from sage_harness.observers.evidence import EventLogPaths
+from sage_harness.steps.health import confirm_with_own_status
 from sage_harness.steps.journal_events import list_events
 from sage_harness.waiting import wait_until
 from sage_results.recording.verdict import InconclusiveError
@@ -30,6 +31,7 @@ def await_worker_recovery(context: Context, worker: str, within: timedelta) -> N
         within,
         worker,
     )
+    confirm_with_own_status(context)
     if was_absent:
         return
     start_time, lab = context.timeline.test_start_time, context.lab

@@ -54,6 +54,7 @@ RERUN_ENVIRONMENT_VARIABLES = (
     "SAGE_BOX",
     "SAGE_ACCELERATION",
     "SAGE_MANAGERS",
+    "SAGE_SOURCE",
     "PYTHONPATH",
 )
 """Environment variables that a rerun needs in order to use the same lab and managers."""

@@ -35,6 +35,7 @@ from sage_results.report.failures import build_rerun_command, find_first_error_p
 from sage_results.report.frame import OUTCOME_DISPLAY_ORDER, render_template
 from sage_results.report.lanes import TimelineLayout, compute_timeline_layout
 from sage_results.report.last_failures import describe_last_failures
+from sage_results.report.manager_output import list_manager_links, read_manager_notes
 from sage_results.report.panels import RowPanel, build_panels
 
 REPORT_FILE_NAME = "run.html"
@@ -185,6 +186,8 @@ def render_report(
         differences=green.describe_run_differences(run, last_passing_run) if last_passing_run else [],
         charts=trend.build_charts(past_runs),
         past=len(past_runs),
+        manager_notes=read_manager_notes(results_directory),
+        manager_links=list_manager_links(results_directory),
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -12,6 +13,8 @@ TEMPLATE_DIRECTORY = Path(__file__).with_name("templates")
 APPLICATION_SUITE_PATH = "robot/application.robot"
 WORKBOOK_PATH = "robot/incidents.xlsx"
 WORKFLOW_PATH = ".github/workflows/cluster.yml"
+SAGE_KNOWN_FAILURES_PATH = "resources/known-failures/sage.csv"
+SAGE_RUN_ARGUMENTS = "--managers sage --known-failures sage --processes 2 lifecycle requirement"
 _TEMPLATE_NAME_BY_PROJECT_PATH = {
     "robot/faults.robot": "faults.robot",
     "requirements.csv": "requirements.csv",
@@ -47,16 +50,32 @@ def render_project_files(suite: ApplicationSuite | None = None) -> dict[str, str
     return {path: text.replace("../resources/cluster.", "SageLibrary/cluster.") for path, text in text_by_path.items()}
 
 
-def write_missing_project_files(directory: Path, suite: ApplicationSuite | None = None) -> dict[str, bool]:
+def render_project(suite: ApplicationSuite | None = None) -> dict[str, bytes]:
+    """Return the content of each file in a new project, with its workbook."""
+    from sage_test.project.workbook import render_workbook  # noqa: PLC0415 - openpyxl takes 0.1 s
+
+    contents = {path: text.encode() for path, text in render_project_files(suite).items()}
+    return {**contents, WORKBOOK_PATH: render_workbook()}
+
+
+def render_sage_job() -> dict[str, bytes]:
+    """Return the files with which a checkout of SAGE tests its own managers in each pull request."""
+    texts = render_project_files()
+    workflow = texts[WORKFLOW_PATH].replace("run robot\n", f"run {SAGE_RUN_ARGUMENTS}\n")
+    return {
+        WORKFLOW_PATH: workflow.replace("sudo timeout", "sudo SAGE_SOURCE=. timeout").encode(),
+        SAGE_KNOWN_FAILURES_PATH: get_bundled_path(SAGE_KNOWN_FAILURES_PATH).read_bytes(),
+        ".gitignore": texts[".gitignore"].encode(),
+    }
+
+
+def write_missing_project_files(directory: Path, contents: Mapping[str, bytes]) -> dict[str, bool]:
     """Write the files of a new project into ``directory``, without overwriting existing files.
 
     Returns a dictionary that maps each file name to whether the file was written. Raises OSError if writing fails.
     """
-    from sage_test.project.workbook import render_workbook  # noqa: PLC0415 - openpyxl takes 0.1 s
-
     was_created_by_path = {}
-    contents = {path: text.encode() for path, text in render_project_files(suite).items()}
-    for relative_path, content in {**contents, WORKBOOK_PATH: render_workbook()}.items():
+    for relative_path, content in contents.items():
         path = directory / relative_path
         path.parent.mkdir(parents=True, exist_ok=True)
         try:

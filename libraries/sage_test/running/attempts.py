@@ -30,6 +30,7 @@ from sage_results.recording.row_result import RowResult, write_rows
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RUN_FILE_NAME, Run
 from sage_results.recording.verdict import FLAKY_TAG, AttemptResult, Outcome, combine_attempts
 from sage_results.report.finished_test import FinishedTest
+from sage_results.report.manager_output import MANAGER_OUTPUT_DIRECTORY
 from sage_results.report.merged import write_report_with_reruns
 from sage_results.report.outputs import (
     OUTPUT_FILE_NAME,
@@ -55,6 +56,7 @@ RESULT_FILE_NAMES = (
     RECORDINGS_FILE_NAME,
     LOG_FILE_NAME,
     ROBOT_REPORT_FILE_NAME,
+    MANAGER_OUTPUT_DIRECTORY,
 )
 ATTEMPT_DIRECTORY_PATTERN = re.compile(r"attempt-(\d+)")
 

@@ -11,7 +11,6 @@ import pytest
 
 import sage_cluster
 from sage_cluster import ClusterManager, ConfigManager
-from sage_harness.managers.by_command import ManagersError
 from sage_harness.managers.choice import (
     DEFAULT_MANAGER_MODULE,
     REQUIRED_CLUSTER_METHODS,
@@ -20,6 +19,7 @@ from sage_harness.managers.choice import (
     create_cluster_manager,
     create_config_manager,
 )
+from sage_harness.managers.definition import ManagersError
 
 PAGE = Path(__file__).parents[3] / "docs" / "commands.md"
 

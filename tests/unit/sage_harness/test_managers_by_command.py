@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import SimpleNamespace
@@ -14,7 +15,9 @@ from robot.api import SkipExecution
 
 from sage_cluster import ConfigManager, NodeState
 from sage_harness.managers import by_command
-from sage_harness.managers.by_command import CommandBasedManager, ManagerDefinition, ManagersError
+from sage_harness.managers import commands as command_runner
+from sage_harness.managers.by_command import CommandBasedManager
+from sage_harness.managers.definition import ManagerDefinition, ManagersError
 from sage_results.recording.verdict import InfraError
 
 SHIPPED = sorted((Path(__file__).parents[3] / "resources" / "managers").glob("*.yaml"))
@@ -138,7 +141,7 @@ def test_sage_is_refused_before_its_code_runs(tmp_path, observer, monkeypatch, h
     mine = managers(tmp_path, next(path for path in SHIPPED if path.stem == "sage").read_text(encoding="utf-8"))
     with pytest.raises(InfraError, match=expected):
         mine.start_cluster()
-    assert not any("main.py" in path.read_text() for path in tmp_path.glob("managers/ssh-calls"))
+    assert not any("on_head.py" in path.read_text() for path in tmp_path.glob("managers/ssh-calls"))
 
 
 def test_a_command_that_hangs_is_ended(tmp_path: Path, observer: Observer) -> None:
@@ -163,6 +166,55 @@ def test_a_worker_is_configured_while_it_is_in_the_cluster(tmp_path: Path, obser
     observer.states = [all_nodes(NodeState.STOPPED)]
     assert mine.scale_cluster("remove", "w2:22,w3:22").success
     assert mine.config.get_workers_ssh_hosts() == [("w1", 22)]
+
+
+def test_the_managers_own_list_answers_for_their_workers(tmp_path, observer):
+    mine = managers(tmp_path, commands(add="true", list_workers="cat list", add_to_list="echo {{ nodes }} >> list"))
+    (tmp_path / "managers").mkdir()
+    (tmp_path / "managers/list").write_text("w1:22\nw2:22\n")
+    observer.states = [all_nodes(NodeState.RUNNING, w3=NodeState.RUNNING)]
+    mine.scale_cluster("add", "w3")
+    assert mine.config.get_workers_ssh_hosts() == [("w1", 22), ("w2", 22)]
+    mine.add_to_list("w3")
+    assert mine.config.get_workers_ssh_hosts() == [("w1", 22), ("w2", 22), ("w3", 22)]
+
+
+@pytest.mark.parametrize(
+    ("status", "w2", "expected"),
+    [
+        ("echo head w1 w2", NodeState.RUNNING, ""),
+        ("echo head w1; echo w2 is down >&2", NodeState.STOPPED, ""),
+        ("echo head w1 w2", NodeState.STOPPED, "but w2 was stopped"),
+        ("echo head w1", NodeState.RUNNING, "but w2 was running"),
+        ("echo head w1 w2; exit 1", NodeState.RUNNING, "'status' ended with status 1"),
+    ],
+)
+def test_the_managers_own_status_must_agree_with_the_nodes(tmp_path, observer, status, w2, expected):
+    observer.states = [all_nodes(NodeState.RUNNING, w2=w2)]
+    with pytest.raises(AssertionError, match=expected) if expected else nullcontext():
+        managers(tmp_path, commands(status=status)).check_own_status()
+
+
+def test_our_code_does_not_answer_for_what_the_managers_lack(tmp_path, observer):
+    mine = managers(tmp_path, commands())
+    for work in (
+        mine.check_own_status,
+        mine.deployment.deploy,
+        lambda: mine.deployment.rollback,
+        lambda: mine.add_to_list("w3"),
+        lambda: mine.workers.execute_remote_command("w1", 22, "true", 1),
+    ):
+        with pytest.raises(SkipExecution):
+            work()
+
+
+def test_the_whole_output_and_the_last_answer_are_kept(tmp_path, observer):
+    mine = managers(tmp_path, commands(stop="seq 100; exit 1", finish="echo Coverage: 50 %"))
+    assert "\n1\n" not in mine.stop_cluster().message
+    mine.close()
+    (output,) = tmp_path.rglob("*-stop.txt")
+    assert output.read_text().splitlines()[1:] == [str(number) for number in range(1, 101)]
+    assert output.with_name("notes.txt").read_text() == "Coverage: 50 %\n"
 
 
 def test_a_command_that_is_not_there_skips_the_test(tmp_path: Path, observer: Observer) -> None:
@@ -204,9 +256,9 @@ def test_what_is_shipped_can_be_filled_in(
 ) -> None:
     mine = managers(tmp_path, path.read_text(encoding="utf-8"))
     run: list[str] = []
-    monkeypatch.setattr(by_command.subprocess, "Popen", lambda words, **_: run.append(words[-1]) or Ended())
+    monkeypatch.setattr(command_runner.subprocess, "Popen", lambda words, **_: run.append(words[-1]) or Ended())
     for verb in ManagerDefinition.read(path).commands:
-        mine._run_operation(verb, ["w1"], NodeState.STOPPED)
+        mine._run_command(verb, ["w1"], port=22, command="true", seconds=1)
     assert all(shlex.split(text, comments=True) for text in run)
 
 
@@ -221,7 +273,7 @@ class Ended:
 
 @pytest.mark.usefixtures("observer")
 def test_restarting_the_head_skips(tmp_path: Path) -> None:
-    with pytest.raises(SkipExecution, match="mine have no command for restarting the head"):
+    with pytest.raises(SkipExecution, match="mine have no command for 'restart head'"):
         managers(tmp_path, commands()).head.restart()
 
 

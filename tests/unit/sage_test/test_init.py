@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from sage_test.project import WORKBOOK_PATH, render_project_files
 from sage_test.running.cli import main
+from SageLibrary.sign_off_lists import read_known_failures
 from tests.support.programs import make_program
 
 
@@ -36,6 +37,17 @@ def test_the_workflow_skips_forks_and_leaves_a_runner_clean(tmp_path):
     assert "github.ref" in job["concurrency"]["group"], "GitHub cancels a waiting job of the same group"
     assert [step.get("if") for step in job["steps"] if "sage-lab sweep" in step.get("run", "")] == [None, "always()"]
     assert "secrets.SAGE_CLUSTER_LAB" in str(job["steps"])
+
+
+def test_a_checkout_of_sage_gets_a_job_for_its_own_managers(tmp_path):
+    (tmp_path / "packages/sage-cli/src/sage/cli").mkdir(parents=True)
+    assert "SAGE_SOURCE=. " in init(tmp_path).output
+    job = yaml.safe_load((tmp_path / ".github/workflows/cluster.yml").read_text())["jobs"]["suites"]
+    (command,) = [step["run"] for step in job["steps"] if "sage-test run" in step.get("run", "")]
+    assert command.startswith("sudo SAGE_SOURCE=. ")
+    assert "--managers sage --known-failures sage " in command
+    assert read_known_failures(str(tmp_path / "resources/known-failures/sage.csv"))
+    assert not (tmp_path / "robot").exists()
 
 
 def test_nothing_is_overwritten_also_not_through_a_link(tmp_path):

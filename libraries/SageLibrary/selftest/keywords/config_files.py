@@ -30,7 +30,7 @@ from sage_cluster.errors import ClusterBusyError, ConfigError
 from sage_cluster.operations.journal import Journal
 from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.state.paths import StatePaths
-from sage_harness.managers.choice import create_cluster_manager, create_config_manager
+from sage_harness.managers.choice import create_cluster_manager, create_config_manager, require_own_managers
 from sage_harness.steps.commands import check_command_result
 from sage_harness.waiting import format_for_message
 from sage_lab.machine.user_namespace import is_real_root
@@ -216,6 +216,7 @@ class ConfigFileKeywords(Component):
 
         | Command Should Prompt | head: {host: a} | stop | Stop the cluster |
         """
+        require_own_managers("command line")
         path = self._create_config_file(text).path
         StatePaths.for_config(path).wanted.write_text("{")  # a truncated file must not block any command
         argv = [sys.executable, "-m", "sage_cluster.cli", "--config", str(path), *shlex.split(command)]

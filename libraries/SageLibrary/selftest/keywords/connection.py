@@ -29,6 +29,7 @@ from sage_cluster.errors import SageError, SshError
 from sage_cluster.ssh.key_file import decrypt_key_file
 from sage_cluster.ssh.pool import SshPool, map_in_parallel
 from sage_cluster.ssh.target import Target
+from sage_harness.managers.choice import require_own_managers
 from sage_harness.vocabulary.node_name import Host, NodeName, require_at_least_one_node
 from sage_harness.waiting import scale_seconds, wait_for_value
 from sage_lab import Capability
@@ -405,6 +406,7 @@ class ConnectionKeywords(Component):
         with TemporaryDirectory() as directory:
             overrides = {"key_path": str(self._copy_key_with_untrusted_certificate(Path(directory))), **ssh_options}
             settings = self.context.cluster.config.load().ssh.model_copy(update=overrides)
+            require_own_managers("SSH client")
             with SshPool(lambda: settings) as pool:
                 yield pool
 

@@ -10,6 +10,7 @@ from robot.api import logger
 from robot.api.deco import keyword
 
 from sage_cluster.deployment.own_package import build_sage_cluster_package
+from sage_harness.managers.choice import require_own_managers
 from sage_harness.observers.ray_watch import query_alive_nodes
 from sage_harness.seed import choose_seed
 from sage_harness.vocabulary.spare import need_nodes
@@ -94,6 +95,7 @@ class StressKeywords(Component):
 
         | Concurrent Operations Should Keep The Cluster Consistent | 8 | 4 | seed=4711 |
         """
+        require_own_managers("command line")
         model = self._build_stopped_cluster_model()
         model.apply(Operation(Action.START_ALL), time.monotonic())
         cluster_adapter = self._create_cluster_adapter()
@@ -132,6 +134,7 @@ class StressKeywords(Component):
 
         | Cluster Should Stay Consistent When Two Operators Manage It | 20 |
         """
+        require_own_managers("command line")
         lab, config = self.context.lab, self.context.cluster.config.load_config()
         self.skip_unless_supported(Capability.UNPLUG)
         self.skip_unless_supported(Capability.POWER)

@@ -14,6 +14,7 @@ from sage_test.running.cli.options import (
     run_directory_argument,
     test_name_option,
 )
+from sage_test.running.cli.sign_off import resolve_managers
 
 
 @click.command("compare")
@@ -41,7 +42,7 @@ def compare(runs: tuple[str, ...], releases: tuple[str, ...], managers: tuple[st
     if releases and managers:
         raise click.UsageError("--ray and --managers are mutually exclusive")
     directories = [run_with_ray_release(release, outputdir, runs) for release in releases]
-    directories += [run_with_cluster_manager(name, outputdir, runs) for name in managers]
+    directories += [run_with_cluster_manager(resolve_managers(name), outputdir, runs) for name in managers]
     directories = directories or [Path(run) for run in runs]
     run_names = [directory.name for directory in directories]
     if len({*run_names}) < len(run_names):

@@ -33,7 +33,8 @@ def init(directory: Path, application: str = "") -> None:
 
     Writes two example suites, a workbook, a list of requirements, a topology, a Vagrantfile, a CI workflow and editor
     settings to DIRECTORY (default: the current one). If it has a Ray application, the suite of `sage-test try` is
-    added, and the workflow runs that. Existing files are kept, but a .gitignore gets a line for the results.
+    added, and the workflow runs that. A checkout of SAGE gets only a workflow that tests its own managers, and their
+    known failures. Existing files are kept, but a .gitignore gets a line for the results.
 
     \b
     Examples:
@@ -41,18 +42,22 @@ def init(directory: Path, application: str = "") -> None:
       sage-test init --application k8s/ray-service.yaml
       sage-test init cluster-tests
     """
-    from sage_test.project import APPLICATION_SUITE_PATH, add_results_to_gitignore, write_missing_project_files
+    from sage_harness.managers.sage.source import find_code
+    from sage_test import project
 
-    suite = _make_application_suite(directory, application)
-    was_created_by_path = write_missing_project_files(directory, suite)
-    was_extended = add_results_to_gitignore(directory)
+    is_sage = not application and find_code(directory) is not None
+    suite = None if is_sage else _make_application_suite(directory, application)
+    contents = project.render_sage_job() if is_sage else project.render_project(suite)
+    was_created_by_path = project.write_missing_project_files(directory, contents)
+    was_extended = project.add_results_to_gitignore(directory)
     for name, was_created in was_created_by_path.items():
         action = "wrote" if was_created else "added" if name == ".gitignore" and was_extended else "kept "
         click.echo(f"{action}  {'/results/ to ' * (action == 'added')}{directory / name}")
     if not was_created_by_path[".gitignore"]:
         click.echo("make sure that your .gitignore lists results/ and .vagrant/")
-    program = format_command("sage-test", suite.environment if suite else "")
-    command = f"{program} run {APPLICATION_SUITE_PATH if suite else 'robot/lifecycle.robot'}"
+    program = format_command("sage-test", "SAGE_SOURCE=. " if is_sage else suite.environment if suite else "")
+    own_suite = project.APPLICATION_SUITE_PATH if suite else "robot/lifecycle.robot"
+    command = f"{program} run {project.SAGE_RUN_ARGUMENTS if is_sage else own_suite}"
     click.echo(f"next, in {directory.resolve()}: {format_command('sage-lab')} doctor, then {command}")
     if suite:
         arguments = "ask= and expect=" if suite.is_service else "expect= or results="

@@ -97,8 +97,8 @@ def run(
 
     repetition_name_patterns = [f"{name}{REPETITION_SEPARATOR}*" for name in tests] if repeat > 1 else []
     test_filters = {"include": include, "exclude": exclude, "test": (*tests, *repetition_name_patterns)}
-    options = make_robot_options(argumentfile=argument_files, variablefile=variable_files, variable=variables)
-    options += make_sign_off_options(**sign_off)
+    options = make_robot_options(argumentfile=argument_files, variablefile=variable_files)
+    options += [*make_sign_off_options(**sign_off), *make_robot_options(variable=variables)]
     options += ["--exitonfailure"] if exitonfailure else []
     if pause_on_fail:
         if processes > 1 or not sys.stdin.isatty():

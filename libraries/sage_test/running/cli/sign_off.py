@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from sage_cli.data import get_bundled_path
 from sage_test.running.cli.options import CommandFunction
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def _take_one(_context: click.Context, _parameter: click.Parameter, values: tupl
 managers_option = click.option(
     "--managers",
     metavar="MANAGERS",
-    help="Test these managers: a directory that has sage_cluster, a module, or a file of commands.",
+    help="Test these managers: sage, a directory that has sage_cluster, a module, or a file of commands.",
 )
 
 
@@ -74,7 +75,7 @@ def make_sign_off_options(requirement_list: str | None, known_failures: str | No
 def _make_managers_options(managers: str) -> list[str]:
     from sage_harness.managers.choice import DEFAULT_MANAGER_MODULE, YAML_SUFFIXES
 
-    path = Path(managers)
+    path = Path(managers := resolve_managers(managers))
     packages = [one / DEFAULT_MANAGER_MODULE for one in (path.parent, path, path / "libraries", path / "src")]
     packages = packages if path.name == DEFAULT_MANAGER_MODULE else packages[1:]
     if managers and (package := next((one for one in packages if (one / "__init__.py").is_file()), None)):
@@ -90,7 +91,14 @@ def _make_managers_options(managers: str) -> list[str]:
             f"--managers: '{managers}' is no directory that has {DEFAULT_MANAGER_MODULE}, no module that Python finds, "
             "and no file of commands; correct it"
         )
-    return ["--variable", f"MANAGERS:{managers}"]
+    defaults = ["--variable", "CONFIGURATION:documented"] if managers.endswith(YAML_SUFFIXES) else []
+    return [*defaults, "--variable", f"MANAGERS:{managers}"]
+
+
+def resolve_managers(name: str) -> str:
+    """Return the path of the shipped file of commands with this name, such as "sage", or else the name itself."""
+    shipped = get_bundled_path("resources/managers") / f"{name}.yaml"
+    return str(shipped) if "/" not in name and shipped.is_file() else name
 
 
 def put_first_on_python_path(directory: str) -> None:
