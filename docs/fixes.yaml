@@ -140,6 +140,14 @@ fix:
 
   # Keywords of the suites
   ManagersError: Correct the name or the module as [`sage-test compare`](commands.md#sage-test-compare) says.
+  AdapterError: Check that the lab is up, and [which SAGE you chose](sage.md#choose-what-is-tested).
+  "--managers: '…' is no directory that has …, no module that Python finds, and no file of commands; correct it": Name `sage`, the directory above `sage_cluster`, a module or a YAML file.
+  "--test '…' matches no test; 'sage-test plan' lists them": Copy the name from `sage-test plan`.
+  "a run is named twice; name each once": Check the directories on the command line.
+  "… has newer runs in …; name those, or else …": Name the directories of the runs that you sign off, or the output.xml itself.
+  "… is from a dry run, which tests nothing; run the suites": Run them without `--dryrun`.
+  "these runs tested the builds …; name the runs of one build": Repeat the older runs on the build that you sign off.
+  "… has no … beside it, which lists the tests that its run left out; keep the whole directory of results": Copy the run's whole directory, and name that.
   DriverScriptError: Read the script's error in the message, and the evidence that the failed test names.
   NewerRunError: Upgrade sage-cluster-lab, or choose another output directory.
   "robot refused to rerun the tests; correct its error above": Restore the suites that the run had, or run them anew.

@@ -56,9 +56,11 @@ Worker That Is Added To The Configuration Joins By Scaling
 Workers Stop, Start And Restart Without The Head
     ${head}=    Get Raylet Identity    head
     When Stop Workers
-    Then No Worker Should Be Active
+    Then The Operation Should Succeed
+    And No Worker Should Be Active
     When Start Workers
-    Then The Active Workers Should Be    @{WORKERS}
+    Then The Operation Should Succeed
+    And The Active Workers Should Be    @{WORKERS}
     ${worker}=    Get Raylet Identity    worker-1
     When Restart Workers
     Then The Operation Should Succeed

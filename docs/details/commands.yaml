@@ -390,6 +390,7 @@ sage-test init: |
   |---|---|
   | `robot/application.robot` | the suite of [`sage-test try`](try.md), if there is a Ray application. Add its right answer with `expect=` |
   | `robot/lifecycle.robot`, `robot/faults.robot` | the standard lifecycle suite, and a table to [extend](writing-tests.md) |
+  | `incidents.xlsx`, `requirements.csv` | a workbook of faults, and the list for a [sign-off](running-tests.md#sign-off-a-release) |
   | `Vagrantfile`, `resources/topologies/default.yaml` | the lab's machines |
   | `.github/workflows/cluster.yml` | the [workflow](ci.md) |
   | `robocop.toml` | the [style rules](writing-tests.md#find-mistakes) |

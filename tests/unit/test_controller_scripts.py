@@ -110,7 +110,7 @@ def test_the_job_s_page_has_every_layer_and_its_log_the_annotations(
     (results / "layers.txt").write_text("\nlayer  result\nunit   FAILED\n")
     binaries = tmp_path / ".venv" / "bin"
     binaries.mkdir(parents=True)
-    (binaries / "python").write_text(f"{LOGS}echo ::error file=a.robot::lost\necho '## Robot: passed' >\"$5\"\n")
+    (binaries / "sage-test").write_text(f"{LOGS}echo ::error file=a.robot::lost\necho '## Robot: passed' >\"$4\"\n")
     (binaries / "rebot").write_text(LOGS)
     for program in binaries.iterdir():
         program.chmod(0o755)
@@ -125,7 +125,7 @@ def test_the_reason_for_an_unreadable_result_is_no_markup_on_the_job_s_page(tmp_
     (tmp_path / "results" / "output.xml").write_text("<rob")
     binaries = tmp_path / ".venv" / "bin"
     binaries.mkdir(parents=True)
-    (binaries / "python").write_text(f"{LOGS}echo 'Incompatible <b>root</b>' >&2\nexit 2\n")
+    (binaries / "sage-test").write_text(f"{LOGS}echo 'Incompatible <b>root</b>' >&2\nexit 2\n")
     (binaries / "rebot").write_text(LOGS)
     for program in binaries.iterdir():
         program.chmod(0o755)

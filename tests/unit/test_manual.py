@@ -20,7 +20,7 @@ from sage_lab.inventory import Inventory, InventoryMachine
 from sage_lab.provider_names import PROVIDER_CLASS_PATHS
 from sage_lab.providers.registry import load_provider_class
 from sage_lab.topology import Topology
-from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, OUTCOMES_BY_SEVERITY
+from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, OUTCOMES_BY_SEVERITY, Outcome
 from sage_test.reference.keywords import load_keywords
 from tests.support.manual import (
     ALL_PAGES,
@@ -192,7 +192,9 @@ def test_every_suite_is_listed():
 def test_one_table_has_the_verdicts_by_severity():
     rows = table(section("running-tests.md", "Verdicts"), "verdict")
     assert [row[:2] for row in rows] == [
-        [verdict.value, str(EXIT_STATUS_BY_OUTCOME[verdict])] for verdict in OUTCOMES_BY_SEVERITY
+        [verdict.value, str(EXIT_STATUS_BY_OUTCOME[verdict])]
+        for verdict in OUTCOMES_BY_SEVERITY
+        if verdict is not Outcome.KNOWN
     ]
     assert [page.name for page in PAGES if re.search(r"\n\| \W*infra\W", read(page))] == ["running-tests.md"]
 

@@ -42,7 +42,7 @@ EXEMPT = {
     *("ActorUnavailableError", "OutOfDiskError", "max_failures", "num_cpus=", "storage_path", "timeout_s"),
     *("RAY_RUNTIME_ENV_WORKING_DIR_CACHE_SIZE_GB", "runtime_env_setup"),
     # other programs
-    *("--parser", "--rerunfailed", "--testlevelsplit", "hidepid="),
+    *("--metadata", "--parser", "--rerunfailed", "--testlevelsplit", "hidepid="),
     *("--device", "--env-file", "--group-add", "--preserve-env", "--runtime", "--shm-size", "--ulimit"),
     *("--constraint", "--prefer-binary", "POETRY_HTTP_BASIC_NAME_PASSWORD", "UV_INDEX_NAME_PASSWORD"),
     *("DB_PASS", "HF_TOKEN", "WANDB_KEY"),

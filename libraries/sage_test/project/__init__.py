@@ -11,10 +11,12 @@ from sage_cli.data import get_bundled_path
 
 TEMPLATE_DIRECTORY = Path(__file__).with_name("templates")
 APPLICATION_SUITE_PATH = "robot/application.robot"
-WORKBOOK_PATH = "robot/incidents.xlsx"
+WORKBOOK_PATH = "incidents.xlsx"
+"""Not in robot/, where plain robot would have to leave it out."""
 WORKFLOW_PATH = ".github/workflows/cluster.yml"
-SAGE_KNOWN_FAILURES_PATH = "resources/known-failures/sage.csv"
-SAGE_RUN_ARGUMENTS = "--managers sage --known-failures sage --processes 2 lifecycle requirement"
+KNOWN_FAILURES_PATH = "resources/known-failures/sage.csv"
+PULL_REQUEST_ARGUMENTS = "--managers sage --known-failures sage --processes 2 lifecycle requirement"
+_WORKFLOW_SUITES = f"robot {WORKBOOK_PATH}"
 _TEMPLATE_NAME_BY_PROJECT_PATH = {
     "robot/faults.robot": "faults.robot",
     "requirements.csv": "requirements.csv",
@@ -44,7 +46,7 @@ def render_project_files(suite: ApplicationSuite | None = None) -> dict[str, str
     }
     text_by_path = {path: source.read_text(encoding="utf-8") for path, source in source_file_by_path.items()}
     if suite:
-        workflow = text_by_path[WORKFLOW_PATH].replace("run robot\n", f"run {APPLICATION_SUITE_PATH}\n")
+        workflow = text_by_path[WORKFLOW_PATH].replace(_WORKFLOW_SUITES, APPLICATION_SUITE_PATH)
         workflow = workflow.replace("sudo timeout", f"sudo {suite.environment}timeout")
         text_by_path = {APPLICATION_SUITE_PATH: suite.text, **text_by_path, WORKFLOW_PATH: workflow}
     return {path: text.replace("../resources/cluster.", "SageLibrary/cluster.") for path, text in text_by_path.items()}
@@ -61,10 +63,10 @@ def render_project(suite: ApplicationSuite | None = None) -> dict[str, bytes]:
 def render_sage_job() -> dict[str, bytes]:
     """Return the files with which a checkout of SAGE tests its own managers in each pull request."""
     texts = render_project_files()
-    workflow = texts[WORKFLOW_PATH].replace("run robot\n", f"run {SAGE_RUN_ARGUMENTS}\n")
+    workflow = texts[WORKFLOW_PATH].replace(_WORKFLOW_SUITES, PULL_REQUEST_ARGUMENTS)
     return {
         WORKFLOW_PATH: workflow.replace("sudo timeout", "sudo SAGE_SOURCE=. timeout").encode(),
-        SAGE_KNOWN_FAILURES_PATH: get_bundled_path(SAGE_KNOWN_FAILURES_PATH).read_bytes(),
+        KNOWN_FAILURES_PATH: get_bundled_path(KNOWN_FAILURES_PATH).read_bytes(),
         ".gitignore": texts[".gitignore"].encode(),
     }
 

@@ -30,7 +30,7 @@ class Head:
         self._config, self._bundle, self._coverage_directory = config, bundle, coverage_directory
 
     def call(self, action: str, arguments: Sequence[str], workers: Sequence[str], new_nodes: Sequence[str]) -> int:
-        """Run a request of `on_head`, with these workers in SAGE's file. Return its exit status."""
+        """Run a request of `on_head`, with these workers in SAGE's file. Return its status, or raise AdapterError."""
         head = self._config.head.host
         for node in dict.fromkeys([head, *workers, *new_nodes]):
             if self._ssh(node, _IS_MADE_BY_LAB, stderr=subprocess.DEVNULL).returncode not in {0, SSH_FAILURE_STATUS}:

@@ -46,7 +46,7 @@ def describe_source(start_directory: Path) -> str:
 
 
 def fetch(start_directory: Path, bundle: Path) -> None:
-    """Fill ``bundle`` with a checkout that has SAGE's managers, and with the libraries that they import."""
+    """Fill ``bundle`` with a checkout of SAGE's managers and the libraries that they import. Raises AdapterError."""
     shutil.rmtree(bundle, ignore_errors=True)
     if code := find_code(start_directory / _read_source()):
         shutil.copytree(code, bundle / "packages" / code.name, ignore=shutil.ignore_patterns("__pycache__"))

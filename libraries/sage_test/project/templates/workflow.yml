@@ -44,7 +44,7 @@ jobs:
           sudo bash .venv/lib/python3*/site-packages/sage_cli/shipped/provision/controller/install-servers.sh openssh-server
       - name: Remove the lab of a run that was killed
         run: sudo .venv/bin/sage-lab sweep
-      - run: sudo timeout --signal=INT --kill-after=5m 30m .venv/bin/sage-test run robot
+      - run: sudo timeout --signal=INT --kill-after=5m 30m .venv/bin/sage-test run robot incidents.xlsx
       - name: Remove the lab
         if: always()
         run: '[ ! -x .venv/bin/sage-lab ] || sudo .venv/bin/sage-lab sweep'

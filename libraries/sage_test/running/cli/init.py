@@ -57,7 +57,7 @@ def init(directory: Path, application: str = "") -> None:
         click.echo("make sure that your .gitignore lists results/ and .vagrant/")
     program = format_command("sage-test", "SAGE_SOURCE=. " if is_sage else suite.environment if suite else "")
     own_suite = project.APPLICATION_SUITE_PATH if suite else "robot/lifecycle.robot"
-    command = f"{program} run {project.SAGE_RUN_ARGUMENTS if is_sage else own_suite}"
+    command = f"{program} run {project.PULL_REQUEST_ARGUMENTS if is_sage else own_suite}"
     click.echo(f"next, in {directory.resolve()}: {format_command('sage-lab')} doctor, then {command}")
     if suite:
         arguments = "ask= and expect=" if suite.is_service else "expect= or results="
