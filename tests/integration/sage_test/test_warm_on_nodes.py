@@ -57,7 +57,8 @@ def test_a_warm_lab_keeps_only_what_the_next_run_needs_and_then_expires(tmp_path
         assert not any(node.run(["find", "/tmp", "/var/tmp", "-name", "app.py"]).stdout for node in lab.nodes)
         assert "warm start" in run(LITTERS.format("second"), "no fault", "--expect", "second plain")
         assert find("^ray::ServeController").split()[0] == controller_pid
-        assert "the requirements have changed" in run(NEEDS_NO_PACKAGE, "no fault")
+        # With a time limit, a job has a service's keepalive, so that only the requirements differ.
+        assert "the requirements have changed" in run(NEEDS_NO_PACKAGE, "no fault", "--should", "finish within 5 min")
         assert not find("^ray::ServeController")
         os.utime(lab.directory / LAST_USE_FILE_NAME, (0, 0))
         assert poll(lambda: not lab.directory.exists(), Deadline(60), interval_seconds=0.2)
