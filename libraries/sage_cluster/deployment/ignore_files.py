@@ -141,12 +141,22 @@ def read_inherited_git_rules(root: Path) -> IgnoreRules:
     repository = next((ancestor for ancestor in (root, *root.parents) if (ancestor / ".git").exists()), None)
     if repository is None:
         return IgnoreRules()
-    rules = IgnoreRules().with_ignore_file(repository, ".git/info/exclude")
+    rules = IgnoreRules().with_ignore_file(repository, str(_locate_global_ignore_file(repository)))
+    rules = rules.with_ignore_file(repository, ".git/info/exclude")
     for directory in reversed(root.parents):
         if directory.is_relative_to(repository):
             rules = rules.with_ignore_file(directory, ".gitignore")
     # If the repository ignores the whole directory, treat the directory as a separate project.
     return IgnoreRules() if rules.is_ignored(root, is_directory=True) else rules
+
+
+def _locate_global_ignore_file(repository: Path) -> Path:
+    configured = b""
+    if git := shutil.which("git"):
+        command = [git, "config", "--path", "--get", "core.excludesFile"]
+        configured = subprocess.run(command, cwd=repository, capture_output=True, check=False).stdout.rstrip(b"\n")
+    default = Path(os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config"), "git/ignore")  # noqa: PTH111 - no error without a home
+    return (repository / (os.fsdecode(configured) or default)).resolve()
 
 
 def list_tracked_paths(root: Path) -> set[str]:
