@@ -143,6 +143,7 @@ fix:
   AdapterError: Check that the lab is up, and [which SAGE you chose](sage.md#choose-what-is-tested).
   "--managers: '…' is no directory that has …, no module that Python finds, and no file of commands; correct it": Name `sage`, the directory above `sage_cluster`, a module or a YAML file.
   "--test '…' matches no test; 'sage-test plan' lists them": Copy the name from `sage-test plan`.
+  "a later run has replaced failures; …": Run the whole suites again, and sign that run off.
   "a run is named twice; name each once": Check the directories on the command line.
   "… has newer runs in …; name those, or else …": Name the directories of the runs that you sign off, or the output.xml itself.
   "… is from a dry run, which tests nothing; run the suites": Run them without `--dryrun`.

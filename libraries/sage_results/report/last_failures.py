@@ -11,6 +11,8 @@ from pydantic import BaseModel, ValidationError
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import Outcome
 
+NOT_RUN_PREFIX = "not in this run: "
+
 
 class _Failure(BaseModel, defer_build=True):
     seeds: list[str]
@@ -44,7 +46,7 @@ def describe_last_failures(run: Run, past_runs: Sequence[dict[str, Any]]) -> Las
 
 def _describe(name: str, failure: _Failure, test: RecordedTest | None) -> str:
     if test is None:
-        return f"not in this run: {name}"
+        return f"{NOT_RUN_PREFIX}{name}"
     if test.outcome is not Outcome.PASSED:
         return f"{'still failed' if test.outcome is Outcome.FAILED else test.outcome.value}: {name}"
     if test.steps_digest != failure.steps:

@@ -20,7 +20,7 @@ from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, compute_overa
 from sage_results.report import summary
 from sage_results.report.console import format_findings
 from sage_results.report.finished_test import FinishedTest
-from sage_results.report.last_failures import describe_last_failures
+from sage_results.report.last_failures import NOT_RUN_PREFIX, describe_last_failures
 from sage_results.report.runs import FinishedRun, join_runs, make_account
 
 
@@ -41,18 +41,25 @@ def judge_runs(output_paths: Sequence[Path], lists: Scope = NO_SCOPE) -> JudgedR
     """Judge runs as one. A list in ``lists`` replaces those that the runs had. Raises click.UsageError."""
     runs = [FinishedRun.read(path) for path in output_paths]
     managers = "; ".join(dict.fromkeys(run.managers for run in runs if run.managers))
-    results, scope = join_runs(runs, lists, is_whole=len(runs) > 1 or bool(lists.requirements))
+    is_sign_off = len(runs) > 1 or bool(lists.requirements)
+    results, scope = join_runs(runs, lists, is_whole=is_sign_off)
     judgement = judge(make_account(results, scope))
     last_failures = [
         line
-        for record in (runs[0].records if len(runs) == 1 else ())
-        for past_runs in [read_past_runs(runs[0].path.with_name(HISTORY_FILE_NAME), record.suite)]
+        for run in runs
+        for record in run.records
+        for past_runs in [read_past_runs(run.path.with_name(HISTORY_FILE_NAME), record.suite)]
         for line in describe_last_failures(record, past_runs).lines
     ]
+    present = {f"{NOT_RUN_PREFIX}{test.full_name}" for run in runs for record in run.records for test in record.tests}
+    if is_sign_off and (
+        lost := [one for one in last_failures if one.startswith(NOT_RUN_PREFIX) and one not in present]
+    ):
+        raise click.UsageError(f"a later run has replaced failures; {'; '.join(lost)}")
     metadata = read_run_metadata(results.suite)
     for key in (MANAGERS_METADATA_KEY, *CAVEAT_METADATA_KEYS):
         metadata.pop(key, None)
-    sign_off = summary.SignOff(managers, judgement.answers, last_failures, metadata)
+    sign_off = summary.SignOff(managers, judgement.answers, last_failures if len(runs) == 1 else [], metadata)
     return JudgedRuns(results.suite.name, judgement.tests, sign_off)
 
 
